@@ -84,7 +84,8 @@ func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.Pro
 	plan := spec.samePath()
 	plan.Needed[spec.Project.Program] = "the agent's files"
 	plan.Needed[attr.Dir] = "its working directory"
-	if spec.Environment == nil || (spec.Setup != "" && !setupenv.HasCommands(spec.Setup)) {
+	usesHostPackages := spec.Setup != "" && !setupenv.HasCommands(spec.Setup) && !setupenv.HasLocalPackages(spec.Directory)
+	if spec.Environment == nil || usesHostPackages {
 		_ = spec.User.Do(func() error { // the start reports a missing program
 			if _, err := os.Lstat(spec.inDirectory(path)); err != nil {
 				plan.Needed[path] = "its program"

@@ -43,10 +43,12 @@ func (j *job) build(dir string, base *built) (*built, error) {
 		if errors.Is(err, errOverwritten) {
 			_ = j.discard(base, err) // or else the next job does
 		}
-		w.base = nil
-		if err = cmp.Or(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err == nil {
-			b, err = w.attempt()
-		}
+		b, err = w.attemptFromEmpty()
+	}
+	if err != nil && w.suspectsLocal && !isSignal(err) {
+		j.say("setup failed after your local packages were installed; retrying without them")
+		w.withoutLocal = &problem{"setup failed with them", looksTemporary(output.data)}
+		b, err = w.attemptFromEmpty()
 	}
 	if err != nil {
 		_ = os.RemoveAll(dir) // first, because the disk may be full; the agent removes the rest
@@ -73,6 +75,17 @@ type builder struct {
 	output io.Writer
 	record *built
 	cache  cache
+
+	suspectsLocal bool     // the last attempt's setup failed after local packages were installed
+	withoutLocal  *problem // why this attempt omits the local packages; nil: it does not
+}
+
+func (w *builder) attemptFromEmpty() (*built, error) {
+	w.base, w.suspectsLocal = nil, false
+	if err := cmp.Or(os.RemoveAll(w.dir), os.Mkdir(w.dir, 0o700)); err != nil {
+		return nil, err
+	}
+	return w.attempt()
 }
 
 func (w *builder) attempt() (*built, error) {
@@ -88,9 +101,8 @@ func (w *builder) attempt() (*built, error) {
 	defer w.cache.share()
 	env := filepath.Join(dir, envDir)
 	watcher := watch(p.root.Name(), p.dirs) // already now, because pyenv reads .python-version
-	if err = w.begin(env, p.root.Name()); err == nil && HasCommands(w.Text) {
-		w.warnOfUV()
-		err = w.run("/bin/sh", "-ec", w.Text, "setup")
+	if err = w.begin(env, p.root.Name()); err == nil {
+		err = w.populate(env)
 	}
 	b.Virtual = exists(filepath.Join(env, "bin", "python"))
 	opened, unwatched := watcher.stop()
@@ -135,6 +147,20 @@ func (w *builder) begin(env, project string) error {
 		return err
 	}
 	return w.removeDirectPackages(env)
+}
+
+// populate installs the local packages, and then runs the setup.
+func (w *builder) populate(env string) error {
+	outcome, err := w.installLocal(env)
+	if err == nil && HasCommands(w.Text) {
+		w.warnOfUV()
+		err = w.run("/bin/sh", "-ec", w.Text, "setup")
+		w.suspectsLocal = err != nil && outcome.started
+	}
+	if err == nil && w.local.sum != "" {
+		w.record.Local = w.local.record(outcome, installedIn(env), os.Getenv(jobIDEnv))
+	}
+	return err
 }
 
 // run runs a command of the set-up. It gets no input, which belongs to the program.

@@ -256,16 +256,17 @@ func (j *job) discard(b *built, why error) error {
 
 // base returns the build whose clone the next one begins with, or nil.
 func (j *job) base() *built {
-	if j.Rebuild || j.damage != nil || !HasCommands(j.Text) {
+	if j.Rebuild || j.damage != nil || !j.installs() {
 		return nil
 	}
 	for _, b := range j.store.builds("") {
 		if b.Fallback && !maps.Equal(b.Variables, j.want.Variables) {
 			continue // a new setting, such as a mirror, may provide the preferred Python
 		}
-		sameKind := b.Project == j.Project && b.variant() == j.want.variant() && b.Python == j.want.Python && HasCommands(b.Text)
+		sameKind := b.Project == j.Project && b.variant() == j.want.variant() && b.Python == j.want.Python
+		installed := HasCommands(b.Text) || b.Packages != ""
 		samePython := b.Version == wantedVersion(filepath.Join(j.Files, j.startDir())) && b.hasPython(j.Store)
-		if sameKind && samePython && b.canClone(j.Store) && b.Indexes == j.indexesIn(b.Inputs) {
+		if sameKind && installed && j.local.canStartFrom(b) && samePython && b.canClone(j.Store) && b.Indexes == j.indexesIn(b.Inputs) {
 			return b
 		}
 	}

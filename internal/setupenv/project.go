@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"rcd/internal/packagelist"
 )
 
 // project is the copy of the submitted files in which a build runs.
@@ -42,6 +44,8 @@ func copyProject(from *files, dir string) (*project, error) {
 		case !submitted && info.IsDir():
 			return fs.SkipDir
 		case !submitted:
+			return nil
+		case name == packagelist.FileName && !info.IsDir(): // it is part of the recipe
 			return nil
 		case info.IsDir():
 			p.dirs[name] = true

@@ -28,12 +28,13 @@ type recipe struct {
 	GPU       string            `json:"gpu,omitempty"`
 	Variables map[string]string `json:"variables,omitempty"` // the sums of their values
 	Project   string            `json:"project,omitempty"`
+	Packages  string            `json:"packages,omitempty"` // the sum of the list of local packages
 }
 
 const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
 
 func (j *job) recipe() recipe {
-	r := recipe{Text: j.Text, Image: j.Image, GPU: j.GPU, Project: j.Project, Variables: map[string]string{}}
+	r := recipe{Text: j.Text, Image: j.Image, GPU: j.GPU, Project: j.Project, Packages: j.local.sum, Variables: map[string]string{}}
 	if j.Image == "" {
 		r.Python = identifyPython(FindPython(os.Getenv("PATH")))
 	}
@@ -111,6 +112,8 @@ type built struct {
 	Inputs   []input   `json:"inputs,omitempty"`
 	Products []product `json:"products,omitempty"`
 
+	Local localRecord `json:"local,omitzero"`
+
 	name string // in the store
 }
 
@@ -166,6 +169,8 @@ func (j *job) why() (reason, advice string) {
 		return "the host's Python changed", ""
 	case last.GPU != j.want.GPU:
 		return "the GPU architecture is " + cmp.Or(j.want.GPU, "none") + ", previously " + cmp.Or(last.GPU, "none"), ""
+	case last.Packages != j.want.Packages:
+		return "the local packages changed", ""
 	default:
 		both := maps.Clone(j.want.Variables)
 		maps.Copy(both, last.Variables)
@@ -182,6 +187,9 @@ func (j *job) whyFiles(builds []*built) (reason, advice string) {
 			changed = other
 		}
 	}
+	if len(changed) == 0 && builds[0].Local.Provisional {
+		return "the cached environment lacks some local packages", ""
+	}
 	if len(changed) == 0 && builds[0].hasPython(j.Store) {
 		return "the cached environment lacks uv", ""
 	}
@@ -189,7 +197,7 @@ func (j *job) whyFiles(builds []*built) (reason, advice string) {
 		return "its Python interpreter no longer exists", ""
 	}
 	isCode := func(name string) bool { return path.Ext(name) == ".py" && path.Base(name) != "setup.py" }
-	if slices.ContainsFunc(changed, isCode) && !regexp.MustCompile(`\s(-e|--editable|sync)\b`).MatchString(j.Text) {
+	if slices.ContainsFunc(changed, isCode) && j.local.editables() == "" && !regexp.MustCompile(`\s(-e|--editable|sync)\b`).MatchString(j.Text) {
 		advice = "setup reads your code, so every edit triggers a rebuild; use an editable install: pip install -e ."
 	}
 	for i, name := range changed {

@@ -81,6 +81,7 @@ type job struct {
 	name    string // of its directory
 	files   *files
 	use     Use
+	local   localPackages
 	want    recipe
 	command []string
 	damage  error // why the last environment was discarded; nil: it was not
@@ -142,6 +143,9 @@ func (j *job) prepare() (err error) {
 	}
 	defer j.files.close()
 	j.files.volumes = j.Volumes
+	if j.local, err = j.readLocalPackages(); err != nil {
+		return err
+	}
 	j.want = j.recipe()
 	b, err := j.find()
 	if b == nil && err == nil {
@@ -166,6 +170,9 @@ func (j *job) prepare() (err error) {
 		return cmp.Or(j.discard(b, err), err)
 	}
 	if err == nil {
+		for _, notice := range b.Local.Notices {
+			j.say("%s", notice)
+		}
 		j.use.Ready = j.Lease
 	}
 	return cmp.Or(err, j.saveUse())
@@ -174,7 +181,7 @@ func (j *job) prepare() (err error) {
 // find returns the newest build that fits and claims it, or nil.
 func (j *job) find() (*built, error) {
 	for _, b := range j.store.builds(j.want.key()) {
-		mustRebuild := j.Rebuild && b.Submit != submitID()
+		mustRebuild := (j.Rebuild || b.Local.Provisional) && b.Submit != submitID()
 		if mustRebuild || len(j.files.changedSince(b)) > 0 || !b.hasPython(j.Store) {
 			continue
 		}

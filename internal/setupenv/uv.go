@@ -79,6 +79,11 @@ func pipSettings() map[string]string {
 	return all
 }
 
+// isTrue interprets a boolean setting of pip.
+func isTrue(value string) bool {
+	return slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(value))
+}
+
 func configHome() string { return cmp.Or(os.Getenv("XDG_CONFIG_HOME"), os.Getenv("HOME")+"/.config") }
 
 // readSettings adds the values of an INI file to the sections that exist.
@@ -122,7 +127,7 @@ func (p Plan) indexVariables(forBuild bool) (env []string) {
 			env = append(env, name+"="+value)
 		}
 	}
-	if slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(pip["no-index"])) {
+	if isTrue(pip["no-index"]) {
 		pip["index-url"], pip["extra-index-url"] = "file:///no-index", "" // uv has no variable for that
 	}
 	if !hasOwnIndex(filepath.Join(p.Files, p.startDir())) && !hasOwnIndex(p.Files) { // a workspace has its settings at the top

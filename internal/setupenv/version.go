@@ -35,7 +35,7 @@ func (w *builder) beginEmpty(env, project string) error {
 	if version := w.preferredVersion(); version != "" {
 		return w.beginPreferred(env, project, version)
 	}
-	onlyProject := w.Project != "" && !HasCommands(w.Text)
+	onlyProject := w.Project != "" && !w.installs()
 	shares := w.Image != "" || onlyProject
 	wanted, differs := w.record.Version, false
 	if wanted != "" {

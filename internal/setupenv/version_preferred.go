@@ -13,13 +13,13 @@ import (
 // so a host that cannot obtain that version falls back to its own instead of failing the job.
 
 // preferredVersion returns the version in that line, or "" if something else selects the Python.
-func (p Plan) preferredVersion() string {
-	m := regexp.MustCompile(`(?m)^#\s*python: *["']?(3\.\d+(?:\.\d+)?t?)`).FindStringSubmatch(p.Text)
+func (j *job) preferredVersion() string {
+	m := regexp.MustCompile(`(?m)^#\s*python: *["']?(3\.\d+(?:\.\d+)?t?)`).FindStringSubmatch(j.Text)
 	if m == nil {
 		return ""
 	}
-	usesOtherPython := p.Image != "" || !HasCommands(p.Text) || p.replacesEnvironment()
-	overridden := os.Getenv("UV_PYTHON") != "" || wantedVersion(filepath.Join(p.Files, p.startDir())) != ""
+	usesOtherPython := j.Image != "" || !j.installs() || j.replacesEnvironment()
+	overridden := os.Getenv("UV_PYTHON") != "" || wantedVersion(filepath.Join(j.Files, j.startDir())) != ""
 	if usesOtherPython || overridden {
 		return ""
 	}

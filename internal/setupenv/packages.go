@@ -1,0 +1,132 @@
+package setupenv
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/internal/packagelist"
+)
+
+// An upload can list the packages of its submitter's Python environment. A build installs these
+// *local packages* before it runs the setup, and records how the result differs from the list.
+
+const turnOffAdvice = "to use only setup, pass --no-local-packages"
+
+// localPackages is the list in a job's upload.
+type localPackages struct {
+	sum     string // of the file; "": the job has none
+	list    packagelist.List
+	invalid error
+}
+
+// localRecord is the part of a build's record that describes its local packages.
+type localRecord struct {
+	Editables string   `json:"editables,omitempty"` // see localPackages.editables
+	Notices   []string `json:"notices,omitempty"`   // printed by every job that uses the environment
+	// Provisional means that a failure may be temporary, so later submissions build again.
+	Provisional bool `json:"provisional,omitempty"`
+}
+
+// HasLocalPackages reports whether a job's directory contains a list of local packages.
+func HasLocalPackages(dir string) bool {
+	info, err := os.Lstat(filepath.Join(dir, packagelist.FileName))
+	return err == nil && info.Mode().IsRegular()
+}
+
+// readLocalPackages ignores the list if an image, conda or pixi provides the packages.
+func (j *job) readLocalPackages() (localPackages, error) {
+	if j.Image != "" || j.replacesEnvironment() || !j.files.isSubmitted(packagelist.FileName) || !HasLocalPackages(j.Files) {
+		return localPackages{}, nil
+	}
+	text, err := j.files.root.ReadFile(packagelist.FileName)
+	if err != nil {
+		return localPackages{}, err
+	}
+	local := localPackages{sum: sumOf(text)}
+	local.list, local.invalid = packagelist.Parse(string(text))
+	return local, nil
+}
+
+// installs reports whether the build installs anything. If not, it only exposes the host's packages.
+func (j *job) installs() bool { return HasCommands(j.Text) || j.local.sum != "" }
+
+func (l localPackages) withRole(roles ...packagelist.Role) packagelist.List {
+	return slices.DeleteFunc(slices.Clone(l.list), func(p packagelist.Package) bool { return !slices.Contains(roles, p.Role) })
+}
+
+// editables identifies the set of editable projects.
+func (l localPackages) editables() string {
+	var all []string
+	for _, p := range l.withRole(packagelist.Editable) {
+		all = append(all, fmt.Sprintf("%s %q", p.Name, p.Path))
+	}
+	slices.Sort(all)
+	return strings.Join(all, " ")
+}
+
+// canStartFrom reports whether a clone of b is free of packages that the user has abandoned by
+// removing an editable project or turning local packages off.
+func (l localPackages) canStartFrom(b *built) bool {
+	return (b.Packages != "") == (l.sum != "") && b.Local.Editables == l.editables()
+}
+
+// problem is the reason for a failed installation. It never quotes output, which can contain secrets.
+type problem struct {
+	reason    string
+	temporary bool
+}
+
+// localOutcome is the result of installing the local packages.
+type localOutcome struct {
+	started bool               // uv has run, so the environment may have changed
+	skipped *problem           // why the step was abandoned; nil: it was not
+	failed  map[string]problem // by name, the packages whose local version was not installed
+}
+
+// record compares the list with what is installed after the setup, which can both repair a failure
+// and replace a package. job is the one whose log has the details.
+func (l localPackages) record(outcome localOutcome, installed map[string]distribution, job string) localRecord {
+	r := localRecord{Editables: l.editables()}
+	notice := func(format string, args ...any) { r.Notices = append(r.Notices, fmt.Sprintf(format, args...)) }
+	var missing, different []string
+	for _, p := range slices.Concat(l.withRole(packagelist.Editable, packagelist.TopLevel), l.withRole(packagelist.Dependency)) {
+		has, present := installed[p.Name]
+		if present && has.matches(p) {
+			continue
+		}
+		why, failed := outcome.failed[p.Name]
+		r.Provisional = r.Provisional || why.temporary
+		switch {
+		case p.Role == packagelist.Editable && present:
+			cause := "setup replaced it"
+			if failed || outcome.skipped != nil {
+				cause = "it could not be installed; see: rc logs " + job
+			}
+			notice("warning: the job uses the published %s %s, not your editable copy in %q, because %s", p.Name, has.version, p.Path, cause)
+		case outcome.skipped != nil:
+		case present:
+			different = append(different, fmt.Sprintf("%s %s (local %s)", p.Name, has.version, p.Version))
+		case p.Role != packagelist.Dependency:
+			missing = append(missing, fmt.Sprintf("%s (%s)", p.Name, cmp.Or(why.reason, "removed by setup")))
+		}
+	}
+	if why := outcome.skipped; why != nil {
+		r.Provisional = why.temporary
+		retry := "retry with --rebuild"
+		if why.temporary {
+			retry = "the next job tries again"
+		}
+		notice("warning: your local packages were not installed, because %s (see: rc logs %s); %s; %s", why.reason, job, retry, turnOffAdvice)
+	}
+	if missing != nil {
+		notice("warning: local packages not installed: %s; see: rc logs %s", someOf(missing), job)
+	}
+	if different != nil {
+		notice("versions differ from your local packages: %s; %s", someOf(different), turnOffAdvice)
+	}
+	return r
+}

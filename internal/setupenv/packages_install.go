@@ -1,0 +1,304 @@
+package setupenv
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rcd/internal/packagelist"
+)
+
+// One uv command normally installs all local packages. If it fails, smaller commands find out what
+// the host can install. uv's output never selects packages; it only tells whether a failure is final.
+
+// failureLines is how much of uv's output the log shows for a package that cannot be installed.
+const failureLines = 15
+
+// temporarySigns matches failures of the network, the disk or a process in the output of installers
+// and compilers.
+const temporarySigns = `(?i)failed to fetch|error sending request|could not be queried|HTTP (status|error)|network (is|timeout|conn)|` +
+	`name resolution|name or service not known|could not resolve host|urlopen error|connection ?(refused|reset|error|broken|aborted)|` +
+	`timed out|no space left|quota exceeded|input/output error|cannot allocate memory|\bkilled\b|\(signal: `
+
+func looksTemporary(output []byte) bool { return regexp.MustCompile(temporarySigns).Match(output) }
+
+// uvError is a failed uv command.
+type uvError struct {
+	problem
+	output []byte
+	// ofHost means that the network or the disk has failed, which says nothing about the package.
+	ofHost bool
+}
+
+func (e *uvError) Error() string { return e.reason }
+
+// classify treats a failure as temporary unless it recognizes it as final.
+func classify(output []byte) *uvError {
+	has := func(text string) bool { return bytes.Contains(output, []byte(text)) }
+	e := &uvError{output: output}
+	switch {
+	case looksTemporary(output):
+		e.problem, e.ofHost = problem{"the host had a network, disk or memory error", true}, true
+	case has("Failed to build"), has("uild backend"), has("Failed to download and build"):
+		e.reason = "failed to build"
+	case has("No solution found"):
+		e.reason = "unavailable for this host"
+	case has("Distribution not found"), has("does not appear to be a Python project"):
+		e.reason = "its project files were not uploaded"
+	default:
+		e.problem = problem{"uv failed", true}
+	}
+	return e
+}
+
+// installer installs the local packages in a build.
+type installer struct {
+	builder
+	env     string
+	workDir string // where setup runs its installer, so that the same uv settings apply
+	log     io.Writer
+	failed  map[string]problem
+}
+
+// installLocal returns an error only if the build must stop, as after a signal.
+func (w *builder) installLocal(env string) (localOutcome, error) {
+	skip := func(reason string, temporary bool) (localOutcome, error) {
+		return localOutcome{skipped: &problem{reason, temporary}}, nil
+	}
+	switch {
+	case w.withoutLocal != nil:
+		return localOutcome{skipped: w.withoutLocal}, nil
+	case w.local.invalid != nil:
+		return skip(fmt.Sprintf("their list is invalid: %v", w.local.invalid), false)
+	case len(w.local.withRole(packagelist.TopLevel, packagelist.Editable)) == 0:
+		return localOutcome{}, nil
+	case !exists(filepath.Join(env, "bin", "python")):
+		return skip("the host has no Python", false)
+	}
+	in := &installer{builder: *w, env: env, log: &quoted{to: w.stderr}, failed: map[string]problem{}}
+	// With a separate record, uv gets pip's index here without changing how the setup runs.
+	in.record, in.output = &built{}, in.log
+	if err := in.provideUV(); isSignal(err) {
+		return localOutcome{}, err
+	} else if err != nil {
+		// pip reports a failing index like a missing package.
+		return skip("the host could not install uv", !isTrue(pipSettings()["no-index"]))
+	}
+	err := in.install()
+	if e, ok := errors.AsType[*uvError](err); ok {
+		return localOutcome{started: true, skipped: &e.problem}, nil
+	}
+	return localOutcome{started: true, failed: in.failed}, err
+}
+
+func (in *installer) install() error {
+	var err error
+	if in.workDir, err = filepath.EvalSymlinks(filepath.Join(in.dir, projectDir, in.startDir())); err != nil {
+		in.workDir = filepath.Join(in.dir, projectDir) // the setup creates the directory
+	}
+	published := in.local.withRole(packagelist.TopLevel, packagelist.Dependency)
+	constraints, err := in.writeList("constraints", pins(published))
+	if err != nil {
+		return err
+	}
+	args := append([]string{"--constraint", constraints}, pins(in.local.withRole(packagelist.TopLevel))...)
+	for _, p := range in.local.withRole(packagelist.Editable) {
+		args = append(args, "--editable", in.urlOf(p))
+	}
+	in.say("installing your local packages")
+	if err := in.pipInstall(in.log, nil, args...); !isUVError(err) {
+		return err
+	}
+	in.say("the local packages cannot be installed together; installing those that work on this host")
+	if err := in.installWheels(published); err != nil {
+		return err
+	}
+	if err := in.installTopLevel(); err != nil {
+		return err
+	}
+	for _, p := range in.local.withRole(packagelist.Editable) {
+		e := "--editable=" + in.urlOf(p)
+		const shared = "--no-build-isolation" // for a setup.py that imports torch
+		if err := in.installOne(p, []string{e}, []string{e, "--no-deps"}, []string{e, shared}, []string{e, shared, "--no-deps"}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// installWheels installs the local version of every package that has a wheel for this host. This
+// also keeps the dependencies of packages that fail, and later commands prefer installed versions.
+func (in *installer) installWheels(packages packagelist.List) error {
+	if len(packages) == 0 {
+		return nil
+	}
+	err := in.pipInstall(io.Discard, nil, append(pins(packages), "--no-deps", "--only-binary", ":all:")...)
+	e, failed := errors.AsType[*uvError](err)
+	switch {
+	case !failed:
+		return err
+	case e.ofHost:
+		return err // searching on would wait for a timeout in every command
+	case len(packages) == 1:
+		in.failed[packages[0].Name] = e.problem
+		return nil
+	}
+	return inHalves(packages, in.installWheels)
+}
+
+// installTopLevel adds what the wheels require on this host, and then the packages without a wheel.
+// Those are installed singly, so that a slow build does not fail over and over.
+func (in *installer) installTopLevel() error {
+	var wheels, others packagelist.List
+	for _, p := range in.local.withRole(packagelist.TopLevel) {
+		if _, failed := in.failed[p.Name]; failed {
+			others = append(others, p)
+		} else {
+			wheels = append(wheels, p)
+		}
+	}
+	err := in.installWithDependencies(wheels)
+	for i := 0; i < len(others) && err == nil; i++ {
+		err = in.installWithDependencies(others[i : i+1])
+	}
+	return err
+}
+
+func (in *installer) installWithDependencies(packages packagelist.List) error {
+	switch len(packages) {
+	case 0:
+		return nil
+	case 1:
+		return in.installOne(packages[0], []string{packages[0].Pin()}, []string{packages[0].Name})
+	}
+	if err := in.pipInstall(io.Discard, in.local.withRole(packagelist.Editable), pins(packages)...); !isUVError(err) {
+		return err
+	}
+	return inHalves(packages, in.installWithDependencies)
+}
+
+// installOne tries several argument lists. If all fail, it removes the package, which either lacks
+// its dependencies or comes from an earlier build.
+func (in *installer) installOne(p packagelist.Package, attempts ...[]string) error {
+	others := slices.DeleteFunc(in.local.withRole(packagelist.Editable), func(e packagelist.Package) bool { return e.Name == p.Name })
+	in.say("  installing %s", p.Pin())
+	var first *uvError
+	for _, args := range attempts {
+		err := in.pipInstall(io.Discard, others, args...)
+		e, failed := errors.AsType[*uvError](err)
+		if !failed {
+			return err
+		}
+		first = cmp.Or(first, e)
+		in.failed[p.Name] = problem{first.reason, e.temporary || in.failed[p.Name].temporary}
+	}
+	lines := slices.Collect(strings.Lines(string(first.output)))
+	in.say("cannot install %s:", p.Name)
+	_, _ = io.WriteString(in.log, strings.Join(lines[max(len(lines)-failureLines, 0):], ""))
+	if err := in.uvPip(io.Discard, "uninstall", p.Name); !isUVError(err) {
+		return err
+	}
+	return nil
+}
+
+// pipInstall runs uv pip install. It drops all requirements on the editable projects in omit, and
+// builds that require an editable project get its directory, so uv never looks one up in an index.
+func (in *installer) pipInstall(log io.Writer, omit packagelist.List, args ...string) error {
+	var never, directories []string
+	for _, p := range omit {
+		never = append(never, p.Name+` ; sys_platform == "never"`)
+	}
+	for _, p := range in.local.withRole(packagelist.Editable) {
+		directories = append(directories, p.Name+" @ "+in.urlOf(p))
+	}
+	for option, lines := range map[string][]string{"override": never, "build-constraint": directories} {
+		if lines == nil {
+			continue
+		}
+		file, err := in.writeList(option, lines)
+		if err != nil {
+			return err
+		}
+		args = append(args, "--"+option, file)
+	}
+	if HasCommands(in.Text) && !callsUV(in.Text) {
+		args = append(args, "--link-mode", "copy") // as with pip, setup may edit installed files in place
+	}
+	return in.uvPip(log, "install", args...)
+}
+
+// uvPip returns a *uvError if uv exits with an error.
+func (in *installer) uvPip(log io.Writer, verb string, args ...string) error {
+	script := `cd "$0"; export UV_NO_WRAP=1 NO_COLOR=1; `
+	for _, p := range in.local.withRole(packagelist.Editable) {
+		if p.Version != "" { // the build may have no .git to take the version from
+			script += "export SETUPTOOLS_SCM_PRETEND_VERSION_FOR_" + strings.ToUpper(strings.ReplaceAll(p.Name, "-", "_")) + "=" + p.Version + "; "
+		}
+	}
+	output := &tail{}
+	in.output = io.MultiWriter(output, log)
+	words := []string{"-ec", script + `exec uv pip "$@"`, in.workDir, verb, "--python", filepath.Join(in.env, "bin", "python")}
+	err := in.run("/bin/sh", append(words, args...)...)
+	if errors.As(err, new(*failure)) && !isSignal(err) {
+		return classify(output.data)
+	}
+	return err
+}
+
+// writeList writes a requirements file outside the project. It returns a relative path, because uv
+// splits paths at spaces.
+func (in *installer) writeList(name string, lines []string) (string, error) {
+	file := filepath.Join(in.dir, name+".txt")
+	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+		return "", err
+	}
+	return filepath.Rel(in.workDir, file)
+}
+
+func (in *installer) urlOf(editable packagelist.Package) string {
+	return (&url.URL{Scheme: "file", Path: filepath.Join(in.dir, projectDir, editable.Path)}).String()
+}
+
+func isUVError(err error) bool { return errors.As(err, new(*uvError)) }
+
+func pins(packages packagelist.List) (all []string) {
+	for _, p := range packages {
+		all = append(all, p.Pin())
+	}
+	return all
+}
+
+func inHalves(packages packagelist.List, install func(packagelist.List) error) error {
+	if err := install(packages[:len(packages)/2]); err != nil {
+		return err
+	}
+	return install(packages[len(packages)/2:])
+}
+
+// quoted marks each line as rc's own, so that an error from which the build recovers is not
+// mistaken for the cause of a later failure.
+type quoted struct {
+	to      io.Writer
+	midLine bool
+}
+
+func (q *quoted) Write(p []byte) (int, error) {
+	var text []byte
+	for line := range bytes.Lines(p) {
+		if !q.midLine {
+			text = append(text, "rc:   "...)
+		}
+		text = append(text, line...)
+		q.midLine = !bytes.HasSuffix(line, []byte("\n"))
+	}
+	_, err := q.to.Write(text)
+	return len(p), err
+}
