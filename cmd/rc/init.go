@@ -55,8 +55,11 @@ func (a *app) suggestVolumes(place *project.Place) {
 	}
 }
 
-// warnOfEnvironments names the local virtual environments that jobs would receive.
+// warnOfEnvironments names the local virtual environments that git does not ignore.
 func (a *app) warnOfEnvironments(place *project.Place) {
+	for _, dir := range place.Tree.Environments {
+		a.logf("not uploading %q, which is a local Python environment", dir)
+	}
 	for _, e := range place.Tree.Entries {
 		if dir, found := strings.CutSuffix(e.Path, "/pyvenv.cfg"); found {
 			exclude := mirror.AppendCommand(place.Tree.Dir, worktree.Pattern(dir+"/"))

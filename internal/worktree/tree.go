@@ -60,6 +60,9 @@ type Tree struct {
 	Left    []string // the ignored paths
 	Private []string // excluded credentials and .git directories
 	Volumes []string // the mount points, which are neither read nor counted as ignored
+	// Environments are the Python environments that are left out although no rule ignores them,
+	// sorted. They count as ignored.
+	Environments []string
 	// Commit is the repository's HEAD, or "" if there is no repository or commit.
 	Commit string
 	// At is when the listing finished.
@@ -131,6 +134,7 @@ func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volume
 	slices.SortFunc(t.Unread, func(a, b *ReadError) int { return strings.Compare(a.Path, b.Path) })
 	t.Unread = slices.CompactFunc(t.Unread, func(a, b *ReadError) bool { return a.Path == b.Path })
 	slices.Sort(t.Notes)
+	slices.Sort(t.Environments)
 	for i := range t.Entries {
 		switch e := &t.Entries[i]; {
 		case e.Mode.IsRegular():

@@ -84,7 +84,7 @@ func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
 	if s.git != nil {
 		t.Commit = s.git.commit
 	}
-	children, err := w.visit(at, s, true)
+	children, err := w.visit(at, s, nil)
 	if s.git != nil {
 		_ = s.git.stopChecker() // all replies were read, so the exit status is irrelevant
 	}
@@ -206,8 +206,10 @@ func (w *walker) unread(name string, err error) {
 }
 
 // visit recursively scans a directory and returns its children. It fails only if it cannot list
-// that directory; read errors below it are recorded in the tree.
-func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
+// that directory; read errors below it are recorded in the tree. self is the directory's own entry,
+// or nil for the root; visit deselects it if it is an environment.
+func (w *walker) visit(at string, s scope, self *child) ([]child, error) {
+	isRoot := self == nil
 	if w.ctx.Err() != nil {
 		return nil, nil
 	}
@@ -245,6 +247,15 @@ func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 		w.mu.Lock()
 		w.tree.rcignores[path.Clean(w.relative(at))] = s.rcignore
 		w.mu.Unlock()
+	}
+	if !isRoot {
+		if mark := w.environmentMark(self, s, has); mark != "" {
+			w.recordEnvironment(at, mark, s)
+			self.selected, s.fallback = false, removed
+			if !s.rcignore.leadsInto(at) {
+				return nil, nil
+			}
+		}
 	}
 	children := make([]child, len(found))
 	for i, f := range found {
@@ -354,7 +365,7 @@ func (w *walker) startVisit(c *child, s scope, wg *sync.WaitGroup) {
 	visit := func() {
 		var err error
 		// A directory that .rcignore excludes need not be readable, even if "!**/name" searches it.
-		if c.children, err = w.visit(c.Path, s, false); err != nil && (c.selected || c.verdict != removed) {
+		if c.children, err = w.visit(c.Path, s, c); err != nil && (c.selected || c.verdict != removed) {
 			w.unread(w.relative(c.Path), err)
 		}
 		c.selected = c.selected || slices.ContainsFunc(c.children, func(c child) bool { return c.selected })

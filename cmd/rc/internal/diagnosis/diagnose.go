@@ -58,6 +58,8 @@ const (
 	OutsideArgument Cause = "outside argument" // the same, and NeedsFlag
 	ReadOnlyHome    Cause = "read-only home"   // Path
 	ReadOnlyParent  Cause = "read-only parent" // Path and MountPoint
+
+	LocalEnvironment Cause = "local environment" // Path
 )
 
 // Diagnosis is the cause of a failure, with the details that its hint needs.

@@ -107,11 +107,14 @@ func TestAMountIsBlamedOnlyForErrorsAboutItsPaths(t *testing.T) {
 func TestAnErrorAboutALocalPathExplainsWhyTheJobLacksIt(t *testing.T) {
 	m := machine{
 		files:   []string{"train.py", "../datasets/coco/images/", "../mounted/x", "../.ssh/id_rsa", "../notes.txt", "/etc/hosts", "/mnt/sets/a.csv"},
-		ignored: []string{"data/labels.csv"},
+		ignored: []string{"data/labels.csv", "images/", "venv/", "venv/pyvenv.cfg", "venv/bin/python"},
 	}
 	for line, want := range map[string]string{
 		"cat: data/labels.csv: No such file or directory":                     "ignored path data/labels.csv",
 		"OSError: No such file or directory: '/jobs/3/data/labels.csv'":       "ignored path data/labels.csv",
+		"FileNotFoundError: Couldn't find any class folder in images.":        "ignored path images",
+		"ls: cannot access 'images/*.jpg': No such file or directory":         "ignored path images",
+		"sh: 1: venv/bin/python: not found":                                   "local environment venv",
 		"error: the data was not found":                                       "",
 		"cat: train.py: No such file or directory":                            "",
 		"ls: cannot access '../datasets/coco/images': No such file":           "outside path ../datasets",
@@ -137,5 +140,14 @@ func TestAnErrorAboutALocalPathExplainsWhyTheJobLacksIt(t *testing.T) {
 	f.Job.Mirror.Home = ""
 	if got := m.diagnose(f); got.Cause != ReadOnlyHome {
 		t.Errorf("without --mirror-home: got %+v, want %q", got, ReadOnlyHome)
+	}
+}
+
+func TestTheJobsOwnEnvironmentIsNotAnIgnoredPath(t *testing.T) {
+	f := failed("python -m pytest", root+"/.venv/bin/python: No module named pytest")
+	f.Job.Setup = "uv sync"
+	m := machine{ignored: []string{".venv/", ".venv/pyvenv.cfg", ".venv/bin/python"}}
+	if got := m.diagnose(f); got.Cause != Packages {
+		t.Errorf("got %+v, want %q", got, Packages)
 	}
 }

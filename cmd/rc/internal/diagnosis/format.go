@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -19,6 +20,8 @@ func (c Finder) format(ctx context.Context, r *report, root string, d Diagnosis,
 		return c.wholeVolumeAdvice(r, root, d.Volume)
 	case IgnoredPath:
 		return fmt.Sprintf("%q is ignored, so the job did not get it. %s", d.Path, advisor.ForIgnored(tree(), d.Path, "Send it"))
+	case LocalEnvironment:
+		return mirror.EnvironmentAdvice(root, d.Path)
 	case OutsidePath:
 		return fmt.Sprintf("%q is outside the project, so the job did not get it. %s", d.Path, advisor.ForOutside(root, d.MountPoint, d.Source))
 	case OutsideArgument:

@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"cmp"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,18 +15,48 @@ func (q *inquiry) ignoredPath() Diagnosis {
 	if q.Job.Bundle == nil || q.Root == "" {
 		return Diagnosis{}
 	}
-	for _, line := range q.errorsWith(missingWords...) {
+	for _, line := range q.errorsWith(slices.Concat(missingWords, emptyWords)...) {
 		quoted, all := wordsOf(line)
 		for _, word := range all {
 			if !strings.ContainsAny(word, "./") && !slices.Contains(quoted, word) {
 				continue // a word such as "data" can match by chance
 			}
-			if name := q.inProject(word); name != "" && q.isIgnored(filepath.Join(q.Root, name)) {
+			name := cmp.Or(q.inProject(word), q.inProject(searchedDir(word)))
+			if name == "" || !q.isIgnored(filepath.Join(q.Root, name)) {
+				continue
+			}
+			environment := q.environmentOf(name)
+			if environment == "" {
 				return Diagnosis{Cause: IgnoredPath, Path: name}
+			}
+			if q.Job.Setup == "" || path.Base(environment) != ".venv" { // otherwise, the job has its own
+				return Diagnosis{Cause: LocalEnvironment, Path: environment}
 			}
 		}
 	}
 	return Diagnosis{}
+}
+
+// emptyWords are the lowercase phrases with which data loaders report a directory without data.
+var emptyWords = []string{"filenotfounderror", "couldn't find", "could not find", "found no ", "found 0 ", "no files", "no images", "is empty", "any data files"}
+
+// searchedDir returns the directory in a word such as data/*.jpg, or at the end of a sentence.
+func searchedDir(word string) string {
+	if before, _, isPattern := strings.Cut(word, "*"); isPattern {
+		return path.Dir(before)
+	}
+	return strings.TrimRight(word, ".,")
+}
+
+// environmentOf is worktree.EnvironmentOf without I/O.
+func (q *inquiry) environmentOf(name string) string {
+	for ; name != "."; name = path.Dir(name) {
+		dir := filepath.Join(q.Root, name)
+		if q.file(filepath.Join(dir, "pyvenv.cfg")).Exists || q.file(filepath.Join(dir, "conda-meta")).Exists {
+			return name
+		}
+	}
+	return ""
 }
 
 // wordsOf splits an error line into possible paths: at its quotes, and also at its spaces.

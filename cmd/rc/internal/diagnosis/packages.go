@@ -229,7 +229,7 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 		return lock + " does not cover this host's platform or Python version; regenerate it for all platforms with uv pip compile --universal, or write its Python version to .python-version"
 	case module == "distutils", says(`(?i)requires a different python|current Python version|Python\s+(ABI|version|implementation)\s+tag|ImpImporter`):
 		return "a package does not support this Python version; change the package's version, or write a Python version that it supports to .python-version"
-	case module != "" && says(`(?i)failed to build|to build wheel|egg_info`):
+	case module != "" && says(`(?i)failed to build|to build (wheel|editable)|egg_info|build backend returned an error|metadata-generation-failed`):
 		name, _, _ := strings.Cut(module, ".")
 		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
 			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(python.DistributionOf(name), name)))

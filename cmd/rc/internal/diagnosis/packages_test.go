@@ -7,6 +7,17 @@ import (
 	"rcd/model"
 )
 
+// uvLocalBuild is the output of uv 0.14 for a directory whose setup.py imports torch, less some frames.
+const uvLocalBuild = `error: The build backend returned an error
+  cause: Call to ` + "`setuptools.build_meta:__legacy__.get_requires_for_build_editable`" + ` failed (exit status: 1)
+
+         [stderr]
+         Traceback (most recent call last):
+           File "<string>", line 14, in <module>
+           File "<string>", line 1, in <module>
+         ModuleNotFoundError: No module named 'torch'
+`
+
 func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 	m := machine{files: []string{".rc.yaml", "requirements.txt", "own.py"}}
 	const list, missing = "uv pip install -r requirements.txt", "ModuleNotFoundError: No module named "
@@ -25,6 +36,9 @@ func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 		{setup: list, output: missing + "'torch._six'", want: "version and extras of torch"},
 		{setup: list, output: "ValueError"},
 		{setup: list, inSetup: true, output: "Failed to build\n" + missing + "'torch'", want: "--no-build-isolation"},
+		{setup: list, inSetup: true, output: uvLocalBuild, want: "uv pip install setuptools wheel torch"},
+		{setup: list, inSetup: true, output: "error: Failed to build `torch-scatter==2.1.2`\n" + uvLocalBuild, want: "uv pip install setuptools wheel torch"},
+		{setup: list, inSetup: true, output: missing + "'torch'\n× Getting requirements to build editable did not run successfully.", want: "--no-build-isolation"},
 		{setup: "uv sync", inSetup: true, output: "error: No interpreter found for Python 3.13\n\nhint: x\n", want: ".python-version"},
 		{setup: list, inSetup: true, output: "No interpreter found for Python 3.13\nrc: warning\nmake: not found", want: "edit setup"},
 		{setup: list, inSetup: true, output: "No solution found", want: "in requirements.txt"},

@@ -27,7 +27,9 @@ func (r *Tracker) warnOfIgnoredPaths(tree *worktree.Tree, o client.SubmitOptions
 		o.Command = r.again.Changes.Command
 	}
 	var names, advised []string
-	for _, name := range r.mentionedPaths(tree.Dir, o) {
+	mentioned := r.mentionedPaths(tree.Dir, o)
+	r.nameEnvironments(tree, mentioned, o)
+	for _, name := range mentioned {
 		if len(names) < maxIgnoredWarnings && !slices.Contains(names, name) && r.willMiss(tree, name, o) {
 			names = append(names, name)
 		}
@@ -41,6 +43,21 @@ func (r *Tracker) warnOfIgnoredPaths(tree *worktree.Tree, o client.SubmitOptions
 	}
 }
 
+// nameEnvironments says once which Python environments are left out although no rule ignores them.
+// It warns every job that refers to one, unless the job's setup provides it.
+func (r *Tracker) nameEnvironments(tree *worktree.Tree, mentioned []string, o client.SubmitOptions) {
+	for _, dir := range tree.Environments[:min(len(tree.Environments), maxIgnoredWarnings)] {
+		isUsed := slices.ContainsFunc(mentioned, func(name string) bool { return bundle.Within(name, dir) && mirror.IsLeft(tree, name) })
+		isReplaced := o.Setup != "" && path.Base(dir) == ".venv"
+		if isUsed && !isReplaced {
+			r.emit(Warning{Text: mirror.EnvironmentAdvice(tree.Dir, dir)})
+			continue
+		}
+		note := CopyNote{Text: fmt.Sprintf("not uploading %q, which is a local Python environment", dir)}
+		r.emit(Tip{Event: note, Topic: []string{"environment left out", tree.Dir, dir}})
+	}
+}
+
 // willMiss reports whether a job will lack a local path, although the user may expect it there.
 func (r *Tracker) willMiss(tree *worktree.Tree, name string, o client.SubmitOptions) bool {
 	if !mirror.IsLeft(tree, name) || tree.Excludes(name, true) {
@@ -49,8 +66,7 @@ func (r *Tracker) willMiss(tree *worktree.Tree, name string, o client.SubmitOpti
 	if mirror.InFetchedDir(tree.Dir, name) {
 		return true
 	}
-	top, _, _ := strings.Cut(name, "/")
-	isEnvironment := exists(filepath.Join(tree.Dir, top, "pyvenv.cfg")) // hosts build their own
+	isEnvironment := worktree.EnvironmentOf(tree.Dir, name) != "" // hosts build their own
 	fromOtherJob := o.Resume != "" || slices.ContainsFunc(o.From, func(source string) bool {
 		_, only, _ := strings.Cut(source, ":")
 		only = path.Clean(only)

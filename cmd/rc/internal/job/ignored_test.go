@@ -50,3 +50,31 @@ func TestASubmissionWarnsAboutIgnoredPathsInItsCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestASubmissionNamesTheEnvironmentThatItLeavesOut(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := errors.Join(os.Mkdir(".venv", 0o777), os.WriteFile(".venv/pyvenv.cfg", nil, 0o666), os.WriteFile(".venv/python", nil, 0o666)); err != nil {
+		t.Fatal(err)
+	}
+	tree, err := worktree.List(t.Context(), ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		program, setup string
+		warns          bool
+	}{{"python", "", false}, {".venv/python", "uv sync", false}, {".venv/python", "", true}} {
+		var got []Event
+		r := &Tracker{Mirror: true}
+		r.Events = func(e Event) { got = append(got, e) }
+		o := client.SubmitOptions{Command: []string{c.program}}
+		o.Setup = c.setup
+		r.warnOfIgnoredPaths(tree, o)
+		if len(got) != 1 {
+			t.Fatalf("%+v: got %v, want one event", c, got)
+		}
+		if _, warns := got[0].(Warning); warns != c.warns {
+			t.Errorf("%+v: got %#v", c, got[0])
+		}
+	}
+}

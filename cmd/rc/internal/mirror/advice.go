@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
@@ -20,9 +22,30 @@ func SendAdvice(tree *worktree.Tree, name string) string {
 	return AppendCommand(tree.Dir, sendLines(tree, name)...)
 }
 
-// IsLeft reports whether a path is ignored in a tree, or is below an ignored path.
+// IsLeft reports whether a path is ignored in a tree, is below an ignored path, or is a directory
+// of ignored data, as with the rule data/* and a tracked data/.keep.
 func IsLeft(tree *worktree.Tree, name string) bool {
-	return !onlyVolumes(tree, name) && slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") })
+	if onlyVolumes(tree, name) {
+		return false
+	}
+	if slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") }) {
+		return true
+	}
+	isDataBelow := func(left string) bool {
+		base := path.Base(left)
+		isClutter := strings.HasPrefix(base, ".") || base == "__pycache__"
+		return strings.HasPrefix(left, name+"/") && !isClutter && worktree.EnvironmentOf(tree.Dir, left) == ""
+	}
+	isSentBelow := func(e worktree.Entry) bool {
+		return strings.HasPrefix(e.Path, name+"/") && !e.Mode.IsDir() && !isPlaceholder(e.Path)
+	}
+	return slices.ContainsFunc(tree.Left, isDataBelow) && !slices.ContainsFunc(tree.Entries, isSentBelow)
+}
+
+// EnvironmentAdvice explains why a job lacks a Python environment in the project dir.
+func EnvironmentAdvice(dir, environment string) string {
+	return fmt.Sprintf("%q is a local Python environment, so it is not uploaded; jobs get theirs from setup (see rc init). ", environment) +
+		textfmt.Step + "Send it anyway: " + AppendCommand(dir, "!"+worktree.Pattern(environment+"/"))
 }
 
 // InFetchedDir reports whether a path of the project dir is in a directory such as j-12/ or a-12/.
@@ -71,6 +94,9 @@ func pathLines(tree *worktree.Tree, name string) []string {
 	if looksSecret(name) {
 		return exact
 	}
+	if line := scatteredLine(tree, name); line != "" {
+		return []string{line}
+	}
 	excluded := tree.Excludes(name, false)
 	for _, dir := range lineage(name) {
 		ineffective := excluded && !tree.Excludes(dir, true) // the more specific pattern would win
@@ -83,7 +109,7 @@ func pathLines(tree *worktree.Tree, name string) []string {
 	}
 	dir, ext := path.Dir(name), path.Ext(name)
 	if containsCode(tree, dir) && !slices.Contains(settingsExtensions, ext) {
-		return []string{"!" + worktree.Pattern(dir) + "/*" + strings.TrimPrefix(worktree.Pattern(ext), "/")}
+		return []string{typeLine(dir, "/*", ext)}
 	}
 	return exact
 }
@@ -91,15 +117,21 @@ func pathLines(tree *worktree.Tree, name string) []string {
 // containsCode reports whether a project subdirectory contains Python files, or tracked files other
 // than dotfiles and READMEs.
 func containsCode(tree *worktree.Tree, dir string) bool {
-	return slices.ContainsFunc(tree.Entries, func(e worktree.Entry) bool {
-		if e.Mode.IsDir() || e.Ignored || !strings.HasPrefix(e.Path, dir+"/") {
-			return false
-		}
-		base := path.Base(e.Path)
-		placeholder := strings.HasPrefix(base, ".") || strings.HasPrefix(base, "README") || worktree.IsPlaceholder(base)
-		trackedSource := e.Tracked && !placeholder
-		return trackedSource || path.Ext(base) == ".py"
-	})
+	return slices.ContainsFunc(tree.Entries, func(e worktree.Entry) bool { return strings.HasPrefix(e.Path, dir+"/") && isCode(e) })
+}
+
+func isCode(e worktree.Entry) bool {
+	if e.Mode.IsDir() || e.Ignored {
+		return false
+	}
+	trackedSource := e.Tracked && !isPlaceholder(e.Path)
+	return trackedSource || path.Ext(e.Path) == ".py"
+}
+
+// isPlaceholder reports whether a file may exist only so that git keeps its directory.
+func isPlaceholder(name string) bool {
+	base := path.Base(name)
+	return strings.HasPrefix(base, ".") || strings.HasPrefix(base, "README") || worktree.IsPlaceholder(base)
 }
 
 // containsOtherResults reports whether dir is too broad for a fetched path. A user who picks one

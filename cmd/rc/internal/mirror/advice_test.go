@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -35,4 +36,42 @@ func TestAdviceAvoidsADirectoryThatIsTooLarge(t *testing.T) {
 	p.check(os.Truncate("data/huge", 3<<30))
 	p.sh(SendAdvice(p.list(), "data/small/a"))
 	p.sends("data/small/a? data/small/b?")
+}
+
+func TestADatasetThatIsIgnoredFileByFileIsSentWhole(t *testing.T) {
+	const images = "put data/1.jpg; put data/a/2.jpg; put data/b/3.jpg; "
+	for _, c := range []struct{ rule, tracked, missing, want string }{
+		{"data/*", "data/.keep", "data", "!/data/"},
+		{"data/*", "data/.keep", "data/1.jpg", "!/data/"},
+		{"data/**", "data/a/.keep", "data/a", "!/data/"},
+		{"*.jpg", "data/README.md", "data", "!/data/"},
+		{"*.jpg", "data/labels.csv", "data/a/2.jpg", "!/data/**/*.jpg"},
+	} {
+		t.Run(c.rule+" "+c.missing, func(t *testing.T) {
+			p := newSandbox(t)
+			p.sh(images + "git init -q; put .gitignore '" + c.rule + "'; put " + c.tracked + "; git add -f " + c.tracked)
+			tree := p.list()
+			if text := LeftText(LeftBehind(tree), 8); strings.Count(text, "!") != 1 || !strings.HasSuffix(text, " "+c.want+"\n") {
+				t.Errorf("want only %s in: %s", c.want, text)
+			}
+			if !IsLeft(tree, c.missing) {
+				t.Errorf("%s does not count as ignored", c.missing)
+			}
+			p.sh(SendAdvice(tree, c.missing))
+			if left := p.list().Left; len(left) > 0 {
+				t.Errorf("still not sent: %q", left)
+			}
+		})
+	}
+}
+
+func TestNoSharedLineIncludesASecretOrAnEnvironment(t *testing.T) {
+	p := newSandbox(t)
+	p.sh("put .gitignore 'conf/*'; put conf/.env; put conf/a; put conf/b; put tool/v/pyvenv.cfg; put tool/.gitignore '?.*'; put tool/a.x; put tool/b.y")
+	tree := p.list()
+	for _, left := range LeftBehind(tree) {
+		if left.Line != "!/"+left.Path {
+			t.Errorf("got %+v, want a line of its own", left)
+		}
+	}
 }

@@ -22,32 +22,40 @@ type Left struct {
 	Path  string `json:"path"` // ends with a slash for a directory
 	Bytes int64  `json:"bytes"`
 	More  bool   `json:"more,omitempty"` // Bytes is a lower bound; see maxCounted
-	Line  string `json:"line"`           // the .rcignore line that includes the path
+	Line  string `json:"line"`           // the .rcignore line that includes the path, and others like it
 }
 
 // LeftBehind returns a tree's ignored paths, largest first. It omits volumes, Python bytecode, and
 // environments, which work only on the machine that built them.
 func LeftBehind(tree *worktree.Tree) (all []Left) {
 	for _, name := range tree.Left {
-		if path.Base(name) == "__pycache__" || inEnvironment(tree.Dir, name) || onlyVolumes(tree, name) {
+		if path.Base(name) == "__pycache__" || worktree.EnvironmentOf(tree.Dir, name) != "" || onlyVolumes(tree, name) {
 			continue
 		}
 		all = append(all, measure(tree, name))
 	}
-	slices.SortStableFunc(all, func(a, b Left) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	shareLines(tree, all)
+	slices.SortStableFunc(all, largerFirst)
 	return all
 }
 
-// inEnvironment reports whether a path is in a virtual or conda environment. It checks parent
-// directories too, because uv puts a .gitignore inside the environment, which ignores the entries
-// rather than the directory.
-func inEnvironment(root, name string) bool {
-	for name = path.Clean(name); name != "."; name = path.Dir(name) {
-		if dir := filepath.Join(root, name); contains(dir, "pyvenv.cfg") || contains(dir, "conda-meta") {
-			return true
+func largerFirst(a, b Left) int { return cmp.Compare(b.Bytes, a.Bytes) }
+
+// totalByLine merges the paths that share a line, and returns the totals, largest first.
+func totalByLine(all []Left) (totals []Left) {
+	index := map[string]int{}
+	for _, left := range all {
+		at, seen := index[left.Line]
+		if !seen {
+			at = len(totals)
+			index[left.Line] = at
+			totals = append(totals, Left{Line: left.Line})
 		}
+		totals[at].Bytes += left.Bytes
+		totals[at].More = totals[at].More || left.More
 	}
-	return false
+	slices.SortStableFunc(totals, largerFirst)
+	return totals
 }
 
 // measure returns the size of a path without its volumes.
@@ -93,6 +101,7 @@ func LeftText(all []Left, n int) string {
 	if len(all) == 0 {
 		return ""
 	}
+	all = totalByLine(all)
 	var text strings.Builder
 	text.WriteString("these ignored paths are not sent; to send one, add its line to .rcignore:\n")
 	for _, left := range all[:min(len(all), n)] {

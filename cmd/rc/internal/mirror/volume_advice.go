@@ -390,10 +390,9 @@ func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
 
 // isInstallation reports whether a path contains packages or a tool's cache, rather than data.
 func isInstallation(root, name string) bool {
-	has := func(file string) bool { return contains(filepath.Join(root, name), file) }
 	base := path.Base(name)
 	if strings.HasPrefix(base, ".") || base == "node_modules" {
 		return true
 	}
-	return has("pyvenv.cfg") || has("conda-meta") || has("CACHEDIR.TAG")
+	return worktree.EnvironmentOf(root, name) != "" || contains(filepath.Join(root, name), "CACHEDIR.TAG")
 }

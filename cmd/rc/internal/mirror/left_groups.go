@@ -1,0 +1,117 @@
+package mirror
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/internal/worktree"
+)
+
+// This file finds one .rcignore line for paths that belong together. Rules such as data/* and
+// *.jpg ignore a dataset file by file, and a line for each file would send only a part of it.
+
+// leftGroups describes the directories of a tree.
+type leftGroups struct {
+	tree      *worktree.Tree
+	hasSource map[string]bool // contains source code, at any depth
+	mixed     map[string]bool // contains code, or a path that must be included on its own
+}
+
+func newLeftGroups(tree *worktree.Tree) leftGroups {
+	g := leftGroups{tree: tree, hasSource: map[string]bool{".": true}, mixed: map[string]bool{".": true}}
+	for _, e := range tree.Entries {
+		if isCode(e) {
+			markParents(g.mixed, e.Path)
+		}
+		if !e.Ignored && isSource(e.Path) {
+			markParents(g.hasSource, e.Path)
+		}
+	}
+	for _, name := range slices.Concat(tree.Private, tree.Environments) {
+		markParents(g.mixed, name)
+	}
+	for _, name := range tree.Left {
+		if looksSecret(name) || tree.Excludes(name, false) || InFetchedDir(tree.Dir, name) {
+			markParents(g.mixed, name)
+		}
+	}
+	return g
+}
+
+// markParents adds the directories above name to a set, which must contain ".".
+func markParents(set map[string]bool, name string) {
+	for dir := path.Dir(name); !set[dir]; dir = path.Dir(dir) {
+		set[dir] = true
+	}
+}
+
+// highestWithout returns the highest directory above name that is not in a set, or "".
+func highestWithout(set map[string]bool, name string) string {
+	for _, dir := range lineage(path.Dir(name)) {
+		if !set[dir] {
+			return dir
+		}
+	}
+	return ""
+}
+
+// line returns the line that includes an ignored path and those like it, or "" if it has none. A
+// directory's name must end with a slash.
+func (g leftGroups) line(name string) string {
+	ext := path.Ext(name)
+	name = strings.TrimSuffix(name, "/")
+	dir, dataDir := highestWithout(g.mixed, name), highestWithout(g.hasSource, name)
+	hasType := ext != "" && ext != path.Base(name) && !slices.Contains(settingsExtensions, ext) && !looksSecret(name)
+	switch {
+	case dir != "" && (dir == dataDir || !hasType):
+		return "!" + worktree.Pattern(dir+"/")
+	case !hasType || path.Dir(name) == ".":
+		return ""
+	case dataDir != "": // for example, images in subdirectories beside tracked labels
+		return typeLine(dataDir, "/**/*", ext)
+	}
+	return typeLine(path.Dir(name), "/*", ext)
+}
+
+func typeLine(dir, wildcard, ext string) string {
+	return "!" + worktree.Pattern(dir) + wildcard + strings.TrimPrefix(worktree.Pattern(ext), "/")
+}
+
+// shareLines gives the paths that belong together the same line.
+func shareLines(tree *worktree.Tree, all []Left) {
+	groups := newLeftGroups(tree)
+	members := map[string][]*Left{}
+	for i := range all {
+		if line := groups.line(all[i].Path); line != "" {
+			members[line] = append(members[line], &all[i])
+		}
+	}
+	for line, group := range members {
+		if len(group) == 1 {
+			continue
+		}
+		for _, left := range group {
+			left.Line = line
+		}
+	}
+}
+
+// scatteredLine returns the line for an ignored file and the others of its type, if those are in
+// several directories that also contain tracked data. Otherwise it returns "".
+func scatteredLine(tree *worktree.Tree, name string) string {
+	if !slices.Contains(tree.Left, name) {
+		return ""
+	}
+	groups := newLeftGroups(tree)
+	line := groups.line(name)
+	if !strings.Contains(line, "/**/") {
+		return ""
+	}
+	for _, other := range tree.Left {
+		if path.Dir(other) != path.Dir(name) && groups.line(other) == line {
+			return line
+		}
+	}
+	return ""
+}
