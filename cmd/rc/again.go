@@ -187,6 +187,7 @@ func (v *againCmd) Run(a *app) error {
 	}
 	again.Mirror = ifGiven(a, "mirror", v.Mirror)
 	again.MirrorHome = ifGiven(a, "mirror-home", v.MirrorHome)
+	again.LocalPackages = ifGiven(a, "local-packages", v.LocalPackages)
 	earlier, o, err := r.Repeat(again)
 	v.Sync = r.Files
 	a.routine.quiet = r.Mirror

@@ -104,7 +104,7 @@ func (v *cpCmd) Run(a *app) error {
 	if relayed {
 		run = copier.Relaying(run, to)
 	} else {
-		run = copier.KeepingEdits(run)
+		run = cp.WithoutPackageList(copier.KeepingEdits(run))
 		own = cp.NewDirectoryOfJob(copies)
 	}
 	begun := time.Now()

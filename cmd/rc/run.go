@@ -228,7 +228,7 @@ func (v *runCmd) Run(a *app) error {
 	if err := v.readEach(a, env); err != nil {
 		return err
 	}
-	if err := v.checkSetup(); err != nil {
+	if err := v.checkSetup(a); err != nil {
 		return err
 	}
 	v.warnOfSbatch(a)
@@ -240,7 +240,7 @@ func (v *runCmd) Run(a *app) error {
 	}
 	a.follow(func() *wire.Job { return r.Job })
 	a.fetches, r.Mirror = v.Fetch, v.Mirror
-	r.MirrorHome = v.MirrorHome
+	r.MirrorHome, r.LocalPackages = v.MirrorHome, v.LocalPackages
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	r.Volumes, r.VolumeSources = v.volumes, v.sources
 	if v.project != nil {
@@ -471,6 +471,16 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			if m, copying := a.stderr.(*meter); copying {
 				m.restart() // the wait in the queue is not a part of the copy
 			}
+		}
+		if note, ok := e.(job.PackageNote); ok {
+			_, warns := note.Event.(job.Warning)
+			if a.outcome != nil && !warns {
+				return
+			}
+			if a.outcome == nil && !markShown(note.Topic) {
+				return
+			}
+			e = note.Event
 		}
 		if w, warns := e.(job.Warning); warns && a.outcome != nil {
 			a.outcome.warn(human.Clean(w.Text))

@@ -28,7 +28,10 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	if v.each != nil {
 		r.Members = &client.ArrayOptions{}
 	}
-	if all.Sync, err = r.ListFiles(client.SubmitOptions{From: v.From, DeviceID: v.Device, Selector: v.Select, Count: int(v.Count)}); err != nil {
+	if all.Sync, err = r.ListFiles(client.SubmitOptions{
+		From: v.From, DeviceID: v.Device, Selector: v.Select, Count: int(v.Count),
+		Setup: v.Setup, Image: v.Image, Cwd: v.Cwd, Env: env, Secrets: v.Secret,
+	}); err != nil {
 		return err
 	}
 	if all.Sync != nil && v.Output != table.FormatJSON { // also if no controller responds

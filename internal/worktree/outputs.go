@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rcd/internal/filename"
+	"rcd/internal/packagelist"
 )
 
 // These files store a project's --mirror state. No pattern can include them in an upload.
@@ -25,7 +26,7 @@ const (
 // file or a checkout's ID, because another program may use the same directory name.
 func (w *walker) isRecord(c *child) bool {
 	if name := path.Base(c.Path); name != RecordDir {
-		return name == UnfetchedMark
+		return name == UnfetchedMark || name == packagelist.FileName // only AddPackages supplies the list
 	}
 	for _, mark := range []string{RecordLock, CheckoutFile} {
 		if _, err := os.Lstat(filepath.Join(filepath.Dir(w.full(c.Path)), mark)); err == nil {

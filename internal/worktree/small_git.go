@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"rcd/internal/packagelist"
 )
 
 const (
@@ -43,7 +45,7 @@ type smallGit struct {
 // It does nothing if the tree already includes .git, has no commit, or excludes .git in .rcignore.
 // It never modifies the real repository. Call it once Entries is final.
 func (t *Tree) AddGit(ctx context.Context) error {
-	at, found := slices.BinarySearchFunc(t.Entries, gitDir, func(e Entry, name string) int { return comparePaths(e.Path, name) })
+	at, found := t.search(gitDir)
 	if found || t.Commit == "" || t.Excludes(gitDir, true) {
 		return nil
 	}
@@ -304,7 +306,7 @@ func (g *smallGit) addSettings() {
 	g.files["config"] = []byte(config)
 	// List the ignored paths explicitly, because the job does not receive the user's global ignore
 	// rules or those from above the tree.
-	exclude, last := []byte("__pycache__/\n.venv\n"), "/"
+	exclude, last := []byte("__pycache__/\n.venv\n"+packagelist.FileName+"\n"), "/"
 	for _, e := range g.tree.Entries {
 		if e.Ignored && !strings.HasPrefix(e.Path, last) {
 			exclude, last = append(exclude, Pattern(join(g.tree.prefix, e.Path))+"\n"...), e.Path+"/"

@@ -31,7 +31,7 @@ type Entry struct {
 	// NotBefore is a lower bound for the uploaded file's mtime. The caller may set it.
 	NotBefore int64
 
-	data string // contents of a file that AddGit generated in memory
+	data string // contents of a file that AddGit or AddPackages generated in memory
 }
 
 // LinkNote returns the line in Tree.Notes for a link whose target is not sent.

@@ -17,6 +17,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/unpack"
+	"rcd/internal/packagelist"
 	"rcd/model"
 )
 
@@ -142,6 +143,7 @@ func (c *classifier) selects(n *node) (entry, contents bool) {
 	named := n.isDir() && leadsTo(n.path, c.Paths)
 	switch {
 	case c.mirrors && n.path == gitDir && c.base.provenanceOf(n.path, stampOf(&n.stat)) != written:
+	case n.path == packagelist.FileName: // as a result, it would replace the list of a later job
 	case covers(c.Paths, n.path):
 		entry = c.Part != model.PartRest
 		contents = entry

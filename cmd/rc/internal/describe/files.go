@@ -28,6 +28,8 @@ type FileList struct {
 	Left    []mirror.Left `json:"left,omitempty"`
 	// Notes name the outputs of earlier jobs that --mirror sends or leaves out.
 	Notes []textfmt.Message `json:"notes,omitempty"`
+	// Packages is nil without --local-packages.
+	Packages *LocalPackages `json:"local_packages,omitempty"`
 	// Commit and Modified are as in wire.Bundle.
 	Commit   string `json:"commit,omitempty"`
 	Modified bool   `json:"modified,omitempty"`
@@ -78,5 +80,6 @@ func (l *FileList) Print(w io.Writer, short bool) error {
 		shown = shortList / 2
 	}
 	_, _ = b.WriteString(mirror.LeftText(l.Left, shown))
+	_, _ = b.WriteString(l.Packages.Text())
 	return b.Flush()
 }

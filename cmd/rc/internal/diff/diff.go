@@ -213,10 +213,16 @@ func (c *comparison) local(ctx context.Context) (*subject, error) {
 	if c.old.code == nil {
 		return &subject{Side: Side{Directory: dir}}, nil
 	}
+	old := c.old.job
+	submitted := client.SubmitOptions{Setup: old.Setup, Image: old.Image, Cwd: old.Cwd, Env: old.Env, Secrets: old.Secrets}
+	localPackages := c.cluster.UsedLocalPackages(ctx, old)
 	options := pack.Options{
 		IndexDir: pack.UserIndexDir(),
 		List: func(ctx context.Context, dir string) (*worktree.Tree, error) {
-			return worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(c.old.job.Volumes))
+			tree, _, err := c.cluster.ListWithPackages(dir, submitted, localPackages, func() (*worktree.Tree, error) {
+				return worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(old.Volumes))
+			})
+			return tree, err
 		},
 		Check: func(_, bytes int64) error { return c.checkSize(ctx, dir, bytes) },
 		Progress: func(done, total int64) {

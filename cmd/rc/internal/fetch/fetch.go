@@ -23,6 +23,7 @@ import (
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
+	"rcd/internal/packagelist"
 	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
@@ -366,6 +367,8 @@ func (t *transfer) listCluster(ctx context.Context) error {
 
 func (t *transfer) add(f files.File, chosen bool) {
 	switch why := refusal(f.Path); {
+	case f.Path == packagelist.FileName:
+		// Skip silently. Older hosts include it in the results of a job that has touched it.
 	case why == "" && !chosen:
 		t.unchosen = append(t.unchosen, &result{File: f, name: f.Path})
 	case !chosen, t.origin.Mirror && files.Covers([]string{".git"}, f.Path):

@@ -30,6 +30,8 @@ type Again struct {
 	Mirror *bool
 	// MirrorHome, unless it is nil, does the same for --mirror-home.
 	MirrorHome *bool
+	// LocalPackages, unless it is nil, replaces the earlier choice. It requires a new upload.
+	LocalPackages *bool
 	// Volumes are the values of --volume.
 	Volumes []string
 
@@ -38,6 +40,13 @@ type Again struct {
 	origin  origin                // of the earlier job
 	secrets []string              // of the new job
 	reread  map[string]secretFile // those that rereadSecret has found
+
+	// inheritPackages sets image and env for a job with a new upload, and keepsPackages for others.
+	image         string
+	env           map[string]string
+	keepsPackages bool
+	selector      string // with noGPU, where the job can run
+	noGPU         bool
 
 	keptBy string // the hold that has got the devices of the job, or ""
 	// earlier and submitter describe the job or array before the submit.
@@ -71,6 +80,9 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 		return nil, client.SubmitOptions{}, err
 	}
 	if err := r.inheritVolumes(a, earlier); err != nil {
+		return nil, client.SubmitOptions{}, err
+	}
+	if err := r.inheritPackages(a, earlier); err != nil {
 		return nil, client.SubmitOptions{}, err
 	}
 	if err := r.addSecrets(a, earlier); err != nil {

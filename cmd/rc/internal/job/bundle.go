@@ -242,6 +242,7 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) er
 		if stores == 1 {
 			r.warnOfSentSecrets(tree.Listed(), o)
 			r.warnOfIgnoredPaths(tree.Listed(), o)
+			r.reportPackages()
 		}
 		switch err := r.store(tree, begun); {
 		case !errors.Is(err, pack.ErrChanged) || r.ctx.Err() != nil:

@@ -61,7 +61,9 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 		return listed, err
 	}
 	if !r.Mirror {
-		options.List = func(ctx context.Context, dir string) (*worktree.Tree, error) { return review(r.listProject(ctx, dir)) }
+		options.List = func(ctx context.Context, dir string) (*worktree.Tree, error) {
+			return review(r.listWithPackages(o, func() (*worktree.Tree, error) { return r.listProject(ctx, dir) }))
+		}
 		return pack.Tree(r.ctx, r.Files, options)
 	}
 	sources := o.From
@@ -77,7 +79,7 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 	err = mirror.Update(r.ctx, r.Files, r.note, func(record *mirror.Record) error {
 		open = openJobs(record)
 		options.List = func(ctx context.Context, _ string) (*worktree.Tree, error) {
-			listed, err := review(r.outgoing.List(ctx, record))
+			listed, err := review(r.listWithPackages(o, func() (*worktree.Tree, error) { return r.outgoing.List(ctx, record) }))
 			if err == nil && first && unsent == nil {
 				unsent = r.searchVariables(listed, o.Env)
 			}

@@ -34,6 +34,9 @@ type origin struct {
 	At time.Time `json:"at,omitzero"`
 	// Mirror: Sync was sent with --mirror. An older cluster does not record that.
 	Mirror bool `json:"mirror,omitempty"`
+	// LocalPackages is set if the job had --local-packages, and GotPackages if its files include a list.
+	LocalPackages bool `json:"local_packages,omitempty"`
+	GotPackages   bool `json:"got_packages,omitempty"`
 	// Volumes were the defaults in .rc.yaml when Sync was sent, whether or not the job used them.
 	Volumes []string `json:"volumes,omitempty"`
 	// Sources are those of the job's declared volumes.
@@ -192,6 +195,7 @@ func (o origin) write(id string, submitted time.Time) {
 func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	secrets := o.Secrets
 	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now(), Mirror: r.Mirror}
+	r.origin.LocalPackages, r.origin.GotPackages = r.LocalPackages, r.sendsPackages()
 	if r.again != nil {
 		r.origin.Sync, r.origin.Dir, secrets = r.again.origin.Sync, r.again.origin.Dir, r.again.secrets
 		r.origin.Volumes = r.again.origin.Volumes

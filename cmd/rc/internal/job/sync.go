@@ -48,18 +48,18 @@ func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) 
 	if err := r.checkVolumes(); err != nil {
 		return nil, err
 	}
-	var tree *worktree.Tree
-	var err error
 	out := r.newOutgoing(o.From)
 	out.Advisor = r.advisor(o)
-	if r.Mirror {
+	tree, err := r.listWithPackages(o, func() (tree *worktree.Tree, err error) {
+		if !r.Mirror {
+			return r.listProject(r.ctx, r.Files)
+		}
 		err = mirror.View(r.Files, func(record *mirror.Record) (err error) {
 			tree, err = out.Select(r.ctx, record)
 			return err
 		})
-	} else {
-		tree, err = r.listProject(r.ctx, r.Files)
-	}
+		return tree, err
+	})
 	if err != nil {
 		return nil, explainRefusal(err)
 	}
@@ -67,10 +67,13 @@ func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) 
 		return nil, tree.Unread[0]
 	}
 	adviseOnLinks(out.Advisor, tree)
-	for _, note := range tree.Notes {
+	for _, note := range slices.Concat(tree.Notes, r.packages.Warnings) {
 		r.emit(Warning{Text: note})
 	}
 	list := &describe.FileList{Directory: tree.Dir, Files: []describe.ListedFile{}, Bytes: tree.Bytes, Ignored: int(tree.Ignored), Commit: tree.Commit, Modified: tree.Modified(r.ctx)}
+	if r.LocalPackages {
+		list.Packages = explainPackages(r.packages)
+	}
 	list.Left = mirror.LeftBehind(tree)
 	for _, note := range slices.Concat(out.Notes, out.Warnings, out.Advisor.ForProject(tree, list.Left)) {
 		list.Notes = append(list.Notes, textfmt.Message(note))

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/localchanges"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/python"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -97,6 +98,7 @@ type Tracker struct {
 	Files           string              // directory of --sync, or ""
 	Mirror          bool                // Files are sent as with --mirror
 	MirrorHome      bool                // applies only with Mirror
+	LocalPackages   bool                // the job gets the packages of the local environment of Files; see SetupForPackages
 	Volumes         model.Volumes       // mounted into Files; Submit locates and expands them
 	VolumeSources   volumeentry.Sources // of Volumes
 	Here            string              // the current directory in Files, if the relative paths of the user begin there; or ""
@@ -121,11 +123,12 @@ type Tracker struct {
 	// Stopping: the user has interrupted the job. Any goroutine can set it.
 	Stopping atomic.Bool
 
-	bundle          *wire.Bundle     // Files, after they have been stored
-	outgoing        *mirror.Outgoing // of Files, with Mirror
-	listed          *worktree.Tree   // the last listing of Files
-	sizeLimit       func() int64     // readSizeLimit, once
-	keepQueued      bool             // see KeepQueued
+	bundle          *wire.Bundle       // Files, after they have been stored
+	outgoing        *mirror.Outgoing   // of Files, with Mirror
+	listed          *worktree.Tree     // the last listing of Files
+	packages        python.PackagePlan // of listed
+	sizeLimit       func() int64       // readSizeLimit, once
+	keepQueued      bool               // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
 	again           *Again        // see Repeat

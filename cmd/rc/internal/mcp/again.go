@@ -50,6 +50,8 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	switch isArray := describe.IsArrayID(in.Job); {
 	case !isArray && (in.Failed || in.AtOnce != nil || in.MaxFails != nil):
 		return nil, &failure.Usage{Text: "failed, at_once and max_fails require the ID of an array, such as a-12"}
+	case in.LocalPackages != nil && in.Sync == "":
+		return nil, &failure.Usage{Text: "the local packages are part of the job's files; add the argument sync"}
 	case isArray && in.In != "":
 		return nil, &failure.Usage{Text: "an array cannot run inside a hold; omit the in argument"}
 	}
@@ -81,7 +83,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 		}
 		c.MemoryBytes = &size
 	}
-	return &job.Again{ID: in.Job, Volumes: in.Volume, Changes: in.change(c), Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
+	return &job.Again{ID: in.Job, Volumes: in.Volume, LocalPackages: in.LocalPackages, Changes: in.change(c), Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
 }
 
 // check refuses a job that the tool run would not submit.

@@ -172,6 +172,9 @@ func (n *notes) record(e job.Event) {
 	if tip, ok := e.(job.Tip); ok {
 		e = tip.Event
 	}
+	if note, ok := e.(job.PackageNote); ok {
+		e = note.Event
+	}
 	switch e := e.(type) {
 	case job.Warning:
 		n.warnings = append(n.warnings, "Warning: "+e.Text)

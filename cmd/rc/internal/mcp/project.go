@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/textfmt"
@@ -49,6 +50,12 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 	}}
 	if in.Setup != nil {
 		p.Setup, p.Zero = *in.Setup, append(p.Zero, "setup")
+	}
+	if in.LocalPackages != nil {
+		p.LocalPackages, p.Zero = *in.LocalPackages, append(p.Zero, "local-packages")
+	}
+	if p.LocalPackages && in.Sync == "" {
+		return nil, &failure.Usage{Text: "local_packages requires a project directory; add the argument sync"}
 	}
 	if in.NoGPU {
 		p.GPUs = job.NoGPUs

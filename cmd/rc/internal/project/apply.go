@@ -13,6 +13,7 @@ import (
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/jobtoken"
@@ -78,6 +79,9 @@ func (r *Request) Apply(conf config.Config) (report *Report, warnings []string, 
 		warnings = m.file.doc.Notices
 	} else {
 		m.implyByMirror()
+	}
+	if r.LocalPackages && r.Sync != "" {
+		r.Setup = job.SetupForPackages(r.Setup, r.Image)
 	}
 	if err == nil {
 		err = m.mergeVolumes(conf)

@@ -121,6 +121,7 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 // submit submits the job or the array with a tracker.
 func (r *submission) submit(ctx context.Context, s *sbatchSettings, t *job.Tracker, o client.SubmitOptions) error {
 	t.Files, t.Members = r.sync, r.members()
+	t.LocalPackages = s.has("local-packages")
 	t.ProjectVolumes = project.DefaultVolumes
 	if err := t.UseProjectVolumes(); err != nil {
 		return err

@@ -13,10 +13,15 @@ import (
 	"rcd/model"
 )
 
-// setSetup translates --setup and --rebuild.
+// setSetup translates --setup, --local-packages and --rebuild.
 func (r *submission) setSetup(s *sbatchSettings) {
 	r.setup, r.rebuild = model.CleanSetup(s.text("setup")), s.has("rebuild")
+	if s.has("local-packages") {
+		r.setup = job.SetupForPackages(r.setup, "")
+	}
 	switch {
+	case s.has("local-packages") && !s.has("sync"):
+		s.reject("local-packages", errors.New("local packages require uploaded project files; add --sync=DIR"))
 	case r.setup == "" && r.rebuild:
 		s.reject("rebuild", errors.New("the job has no setup commands; add --setup"))
 	case r.setup != "" && !s.has("sync"):

@@ -1,0 +1,169 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/python"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/internal/bundle/resultfs"
+	"rcd/internal/jobtoken"
+	"rcd/internal/packagelist"
+	"rcd/internal/worktree"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file adds the packages of the local Python environment to a job's upload.
+
+// packagesOnlySetup runs nothing. A host builds an environment only for a job that has a setup.
+const packagesOnlySetup = "# only the local packages"
+
+// SetupForPackages returns the setup of a job with --local-packages. A container job never gets the
+// packages, so it needs none.
+func SetupForPackages(setup, image string) string {
+	if model.CleanSetup(setup) == "" && image == "" {
+		return packagesOnlySetup
+	}
+	return setup
+}
+
+// ListWithPackages calls list for the files in dir, reads the local environment meanwhile, and adds
+// its packages to the tree if enabled is set. It uses the setup, image, working directory, variables
+// and secrets of o.
+func (c Cluster) ListWithPackages(dir string, o client.SubmitOptions, enabled bool, list func() (*worktree.Tree, error)) (*worktree.Tree, python.PackagePlan, error) {
+	listed := sync.OnceValues(list)
+	go func() { _, _ = listed() }() // the last call waits for it
+	top := realpath.Of(dir)
+	s := python.Submission{Top: top, WorkDir: top, Setup: o.Setup, Image: o.Image, Env: map[string]string{}, Enabled: enabled}
+	if !OutsideFiles(o.Cwd) {
+		s.WorkDir = filepath.Join(top, o.Cwd)
+	}
+	s.Dir = projectDir(top, s.WorkDir)
+	for _, name := range o.Secrets {
+		s.Env[name] = "secret"
+	}
+	maps.Copy(s.Env, o.Env)
+	s.Uploaded = func(name string) bool {
+		tree, err := listed()
+		return err == nil && tree.HasSource(name)
+	}
+	var plan python.PackagePlan
+	if own := PackagesOfThisJob(c.Config.Token, top); own == nil {
+		plan = python.PlanPackages(s)
+	} else if enabled {
+		plan.List = own
+	}
+	tree, err := listed()
+	if err == nil {
+		tree.AddPackages(plan.List)
+	}
+	return tree, plan, err
+}
+
+// projectDir returns the directory at which the search for the local environment starts: that of the
+// .rc.yaml nearest to workDir, or else top. It depends only on the job and the checkout, so that
+// rc run, rc again and rc diff agree.
+func projectDir(top, workDir string) string {
+	for dir := workDir; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if exists(filepath.Join(dir, ".rc.yaml")) {
+			return dir
+		}
+		topHasEnvironment := dir == top && exists(filepath.Join(dir, ".venv"))
+		if topHasEnvironment || exists(filepath.Join(dir, ".git")) {
+			break
+		}
+	}
+	return top
+}
+
+// PackagesOfThisJob returns the list in dir if rc runs inside a job, which passes it on to the jobs
+// that it submits. Otherwise, or without a valid list, it returns nil.
+func PackagesOfThisJob(token, dir string) packagelist.List {
+	if _, inJob := jobtoken.Parse(token); !inJob || dir == "" {
+		return nil
+	}
+	text, _ := os.ReadFile(filepath.Join(dir, packagelist.FileName))
+	list, _ := packagelist.Parse(string(text))
+	return list
+}
+
+// listWithPackages is ListWithPackages for the job that r submits. It sets r.packages.
+func (r *Tracker) listWithPackages(o client.SubmitOptions, list func() (*worktree.Tree, error)) (tree *worktree.Tree, err error) {
+	if a := r.again; a != nil {
+		o.Image, o.Env, o.Secrets = a.image, a.env, a.secrets
+	}
+	tree, r.packages, err = r.ListWithPackages(r.Files, o, r.LocalPackages, list)
+	return tree, err
+}
+
+// sendsPackages reports whether the submitted job has a list of packages.
+func (r *Tracker) sendsPackages() bool {
+	if r.again != nil && r.Files == "" {
+		return r.again.keepsPackages
+	}
+	return len(r.packages.List) > 0
+}
+
+// GotLocalPackages reports whether a job was submitted on this machine with a list of local packages.
+func GotLocalPackages(j *wire.Job) bool { return originOf(j).GotPackages }
+
+// UsedLocalPackages reports whether a job was submitted with --local-packages. For a job from another
+// machine, it looks for the list in the job's files, and returns false if they are no longer stored.
+func (c Cluster) UsedLocalPackages(ctx context.Context, j *wire.Job) bool {
+	if o := originOf(j); o.Sync != "" || j.Bundle == nil || j.Setup == "" {
+		return o.LocalPackages
+	}
+	owner, err := c.Config.NewClient(client.Options{Submitter: j.Submitter})
+	if err != nil {
+		return false
+	}
+	defer owner.Close()
+	files, err := resultfs.Open(ctx, []resultfs.Source{{Bundle: j.Bundle.ID, Fetch: func(ctx context.Context, sum string) ([]byte, error) {
+		return owner.BundleObject(ctx, j.ID, sum)
+	}}})
+	if err == nil {
+		_, err = fs.Stat(files, packagelist.FileName)
+	}
+	return err == nil
+}
+
+// inheritPackages decides whether a repeated job rereads the local environment. It does so if it
+// uploads the project again; otherwise the list is among the earlier job's files.
+func (r *Tracker) inheritPackages(a *Again, earlier *wire.Job) error {
+	setup := *cmp.Or(a.Changes.Setup, &earlier.Setup)
+	a.selector, a.noGPU = cmp.Or(a.Changes.Selector, earlier.Selector), earlier.NoGPU
+	if a.Changes.GPUs != nil {
+		a.selector, a.noGPU = a.Changes.Selector, *a.Changes.GPUs == 0
+	}
+	if r.Files == "" {
+		if a.LocalPackages != nil {
+			return &failure.Usage{Text: fmt.Sprintf("the local packages are part of the job's files; add --sync %s", pathWord(cmp.Or(a.origin.Sync, realpath.Of("."))))}
+		}
+		r.LocalPackages = a.origin.LocalPackages
+		a.keepsPackages = a.origin.GotPackages && setup != ""
+		return nil
+	}
+	if a.LocalPackages != nil {
+		r.LocalPackages = *a.LocalPackages
+	} else {
+		r.LocalPackages = r.UsedLocalPackages(r.ctx, earlier)
+	}
+	a.image, a.env = *cmp.Or(a.Changes.Image, &earlier.Image), map[string]string{}
+	maps.Copy(a.env, earlier.Env)
+	maps.DeleteFunc(a.env, func(name, _ string) bool { return slices.Contains(a.Changes.UnsetEnv, name) })
+	maps.Copy(a.env, a.Changes.Env)
+	if needed := SetupForPackages(setup, a.image); r.LocalPackages && needed != setup {
+		a.Changes.Setup = &needed
+	}
+	return nil
+}

@@ -1,0 +1,173 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/python"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/internal/overload"
+	"rcd/internal/packagelist"
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+const (
+	// packagesProtocol is the first version of the agent protocol in which hosts install the list.
+	packagesProtocol = 12
+	// maxNamed limits the packages or hosts in one notice.
+	maxNamed = 20
+	// stepColumns is what remains of 80 columns after the indentation of a step.
+	stepColumns = 76
+)
+
+// PackageNote is a message about local packages that is printed once for each Topic. Unlike a Tip, it
+// always reaches programs.
+type PackageNote struct {
+	Event
+	Topic []string
+}
+
+// reportPackages emits what the user should know about the local packages before a submission.
+func (r *Tracker) reportPackages() {
+	for _, text := range r.packages.Warnings {
+		r.emit(Warning{Text: text})
+	}
+	if r.LocalPackages {
+		for _, note := range packageNotes(r.packages, realpath.Of(r.Files)) {
+			r.emit(note)
+		}
+	}
+}
+
+// packageNotes returns the notes for a job with --local-packages. Their topics omit versions, so that
+// an upgrade does not repeat them.
+func packageNotes(plan python.PackagePlan, project string) (notes []PackageNote) {
+	add := func(e Event, topic ...string) {
+		notes = append(notes, PackageNote{Event: e, Topic: append([]string{"local packages", project}, topic...)})
+	}
+	var names []string
+	for _, p := range plan.Undeclared {
+		names = append(names, p.Name)
+	}
+	switch {
+	case names == nil:
+	case plan.CompareOnly != "":
+		text := "the job may lack these local packages:" + inSteps(someOf(names)) +
+			inSteps("rc does not install them, because "+plan.CompareOnly+".")
+		if plan.AddLine != "" {
+			text += textfmt.Steps("To install them, add this line to the setup:", plan.AddLine)
+		}
+		add(Warning{Text: text}, append(names, plan.CompareOnly)...)
+	default:
+		add(CopyNote{Text: "the job also gets these local packages, which its setup does not list:" + inSteps(someOf(names))}, names...)
+	}
+	var left []string
+	for _, p := range plan.LeftOut {
+		if !p.Declared && len(left) < maxNamed {
+			left = append(left, inSteps(p.Name+" "+p.Reason))
+		}
+	}
+	if left != nil {
+		add(Warning{Text: "the job does not get these local packages:" + strings.Join(left, "")}, left...)
+	}
+	return notes
+}
+
+// inSteps wraps a text into indented lines that continue a message.
+func inSteps(text string) string { return textfmt.Steps(human.Wrap(text, stepColumns)...) }
+
+// someOf lists up to maxNamed names.
+func someOf(names []string) string {
+	if more := len(names) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// explainPackages returns the plan for --explain.
+func explainPackages(plan python.PackagePlan) *describe.LocalPackages {
+	e := &describe.LocalPackages{Environment: plan.Environment, CompareOnly: plan.CompareOnly}
+	for _, p := range plan.List {
+		switch p.Role {
+		case packagelist.TopLevel:
+			e.Install = append(e.Install, p.Pin())
+		case packagelist.Editable:
+			e.Editable = append(e.Editable, p.Path)
+		case packagelist.Dependency:
+			e.Constraints = append(e.Constraints, p.Pin())
+		}
+	}
+	for _, p := range plan.Undeclared {
+		e.Undeclared = append(e.Undeclared, p.Pin())
+	}
+	if plan.CompareOnly != "" {
+		e.AddLine = plan.AddLine
+	}
+	for _, p := range plan.LeftOut {
+		e.LeftOut = append(e.LeftOut, describe.LeftOutPackage{Name: p.Name, Reason: p.Reason})
+	}
+	return e
+}
+
+// checkOldHosts starts to look for hosts that would ignore the list of packages, so that the request
+// overlaps with the upload. The caller must call finish, which warns if such a host may run the job.
+func (r *Tracker) checkOldHosts(o client.SubmitOptions) (finish func(submitted bool)) {
+	if !r.LocalPackages {
+		return func(bool) {}
+	}
+	if a := r.again; a != nil {
+		o.Selector, o.NoGPU = a.selector, a.noGPU
+	}
+	ctx, cancel := context.WithTimeout(overload.Optional(r.ctx), adviceTimeout)
+	tooOld := fmt.Sprintf("%[1]s>=%[2]d,%[1]s<=%[3]d", model.ProtocolLabel, model.ProtocolSetup, packagesProtocol-1)
+	var devices []string
+	var request sync.WaitGroup
+	request.Go(func() {
+		// Without an answer there is no warning, which is no reason to fail the submission.
+		e, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: strings.TrimPrefix(o.Selector+","+tooOld, ","), NoGPU: o.NoGPU, Submitter: r.Submitter})
+		if err == nil {
+			devices = e.Matching
+		}
+	})
+	return func(submitted bool) {
+		defer cancel()
+		matters := submitted && r.sendsPackages()
+		if !matters {
+			cancel()
+		}
+		request.Wait()
+		chosen := o.DeviceID
+		if r.Job != nil && r.Job.Hosts <= 1 {
+			chosen = r.Job.DeviceID
+		}
+		if text := oldHostsText(devices, chosen); matters && text != "" {
+			r.emit(Warning{Text: text})
+		}
+	}
+}
+
+// oldHostsText returns a warning if a job may run on one of the old devices, or "". chosen lists the
+// job's devices with commas, if they are known yet.
+func oldHostsText(old []string, chosen string) string {
+	var hosts []string
+	for _, id := range old {
+		host, _ := model.SplitDeviceID(id)
+		possible := chosen == "" || slices.Contains(strings.Split(chosen, ","), id)
+		if possible && !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
+		}
+	}
+	if hosts == nil {
+		return ""
+	}
+	return "rcd is too old to install local packages on these hosts:" + inSteps(someOf(hosts)) + textfmt.Steps(
+		"A job that runs there gets only its setup.",
+		fmt.Sprintf("To avoid them, add: --select '%s>=%d'", model.ProtocolLabel, packagesProtocol))
+}
