@@ -100,7 +100,8 @@ func packageKey(requirement string) string {
 // optionalAdvice returns how to install the extra or group that provides a module. It returns "" if
 // there is none, or if the setup already selects one.
 func (a packageAdvisor) optionalAdvice(module string) string {
-	key := packageKey(cmp.Or(python.DistributionOf(module), module))
+	p, _ := a.provider(module)
+	key := packageKey(cmp.Or(p.Name, python.DistributionOf(module), module))
 	providers := slices.DeleteFunc(a.optionalParts(), func(part optionalPart) bool {
 		return !slices.ContainsFunc(part.requirements, func(requirement string) bool { return packageKey(requirement) == key })
 	})

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"rcd/cmd/rc/internal/python"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -20,11 +21,24 @@ type Facts struct {
 	AsSubmitter bool
 	// OnThisMachine means that the job ran on the user's own machine.
 	OnThisMachine bool
+	// GotLocalPackages means that the job was sent the packages of the local Python environment.
+	GotLocalPackages bool
 
 	Files     map[string]File
 	Ignored   map[string]bool   // whether the project's ignore rules exclude a path
 	HasPython map[string]bool   // whether a directory contains a .py file
 	Texts     map[string]string // the contents of a dependency file; "" if it cannot be read
+
+	Plans   map[string]python.PackagePlan // what the local environment offers the job, by Root
+	Modules map[string]Module             // by the name with which Python imports it
+}
+
+// Module describes what provides a Python module on the user's machine.
+type Module struct {
+	Packages []string // the names of the packages in the local environment that contain it
+	// Paths are the uploaded files and directories with its name that are not inside a Python
+	// package. They are relative to Root, with the least nested first.
+	Paths []string
 }
 
 // File describes a local path.
@@ -36,10 +50,10 @@ type File struct {
 }
 
 // Unknown lists the keys that a diagnosis did not find in the maps of Facts.
-type Unknown struct{ Files, Ignored, HasPython, Texts []string }
+type Unknown struct{ Files, Ignored, HasPython, Texts, Plans, Modules []string }
 
 func (u Unknown) isEmpty() bool {
-	return len(u.Files)+len(u.Ignored)+len(u.HasPython)+len(u.Texts) == 0
+	return len(u.Files)+len(u.Ignored)+len(u.HasPython)+len(u.Texts)+len(u.Plans)+len(u.Modules) == 0
 }
 
 // Cause is a reason for a failure that rc has advice for.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/python"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -22,6 +23,8 @@ const (
 type machine struct {
 	files, ignored []string
 	texts          map[string]string // more files, with their contents
+	plan           python.PackagePlan
+	modules        map[string]Module
 }
 
 func absolute(name string) string {
@@ -47,7 +50,7 @@ func (m machine) diagnose(f Facts) Diagnosis {
 	}
 	maps.Copy(files, f.Files)
 	f.Files, f.Ignored, f.HasPython = map[string]File{}, map[string]bool{}, map[string]bool{}
-	f.Texts = map[string]string{}
+	f.Texts, f.Plans, f.Modules = map[string]string{}, map[string]python.PackagePlan{root: m.plan}, map[string]Module{}
 	for {
 		d, unknown := Diagnose(f)
 		if unknown.isEmpty() {
@@ -61,6 +64,9 @@ func (m machine) diagnose(f Facts) Diagnosis {
 		}
 		for _, name := range unknown.Texts {
 			f.Texts[name] = m.texts[strings.TrimPrefix(name, root+"/")]
+		}
+		for _, name := range unknown.Modules {
+			f.Modules[name] = m.modules[name]
 		}
 		for _, dir := range unknown.HasPython {
 			f.HasPython[dir] = hasPython[dir]

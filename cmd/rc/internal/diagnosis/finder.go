@@ -13,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/python"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/textfile"
 	"rcd/internal/worktree"
@@ -48,7 +49,7 @@ func (c Finder) FailureHint(ctx context.Context, jobs ...*wire.Job) string {
 	for _, j := range jobs[:min(len(jobs), searchedJobs)] {
 		r := c.read(ctx, j)
 		if advice := c.cardAdvice(ctx, r); advice != nil {
-			return advice.String()
+			return withOldPackages(advice.String(), r)
 		}
 		all = append(all, r)
 	}
@@ -67,7 +68,7 @@ func (c Finder) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
 		return ""
 	}
 	if advice := c.arrayCardAdvice(ctx, a, members); advice != nil {
-		return advice.String()
+		return withOldPackages(advice.String(), members[0])
 	}
 	return c.hint(ctx, members[0])
 }
@@ -84,6 +85,7 @@ func (c Finder) read(ctx context.Context, j *wire.Job) *report {
 	if j.State != model.JobFailed.String() {
 		return r
 	}
+	r.facts.GotLocalPackages = job.GotLocalPackages(j)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if j.Hosts > 1 {
@@ -151,8 +153,11 @@ func (c Finder) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
 	return rank
 }
 
-// hint adds the local facts to a report, and returns the hint for any cause but the GPU.
+// hint adds the local facts to a report, and returns any hint but one to use another GPU.
 func (c Finder) hint(ctx context.Context, r *report) string {
+	if hint := withOldPackages("", r); hint != "" {
+		return hint
+	}
 	f := r.facts
 	failed := f.Job.State == model.JobFailed.String()
 	if !failed && installedBy(f.Job.Command) == "" {
@@ -170,17 +175,25 @@ func (c Finder) hint(ctx context.Context, r *report) string {
 		f.OnThisMachine, f.AsSubmitter = true, true
 	}
 	tree := sync.OnceValue(func() *worktree.Tree { return listProject(ctx, r.job, place) })
-	d := diagnoseLocally(f, func(name string) bool {
-		relative, err := filepath.Rel(f.Root, name)
-		return err == nil && tree() != nil && mirror.IsLeft(tree(), filepath.ToSlash(relative))
-	})
-	return c.format(ctx, r, f.Root, d, tree)
+	plan := sync.OnceValue(func() python.PackagePlan { return c.planPackages(r.job, tree()) })
+	return c.format(ctx, r, f.Root, diagnoseLocally(f, tree, plan), tree)
+}
+
+// planPackages returns what the local environment offers a job like j. tree may be nil.
+func (c Finder) planPackages(j *wire.Job, tree *worktree.Tree) python.PackagePlan {
+	if tree == nil {
+		return python.PackagePlan{}
+	}
+	var o client.SubmitOptions
+	o.Setup, o.Image, o.Cwd, o.Env, o.Secrets = j.Setup, j.Image, j.Cwd, j.Env, j.Secrets
+	_, plan, _ := c.ListWithPackages(tree.Dir, o, false, func() (*worktree.Tree, error) { return tree, nil }) // only the listing can fail
+	return plan
 }
 
 // diagnoseLocally calls Diagnose, and looks up the paths that it asks for on this machine.
-func diagnoseLocally(f Facts, isIgnored func(name string) bool) Diagnosis {
+func diagnoseLocally(f Facts, tree func() *worktree.Tree, plan func() python.PackagePlan) Diagnosis {
 	f.Files, f.Ignored, f.HasPython = map[string]File{}, map[string]bool{}, map[string]bool{}
-	f.Texts = map[string]string{}
+	f.Texts, f.Plans, f.Modules = map[string]string{}, map[string]python.PackagePlan{}, map[string]Module{}
 	for {
 		d, unknown := Diagnose(f)
 		if unknown.isEmpty() {
@@ -190,14 +203,20 @@ func diagnoseLocally(f Facts, isIgnored func(name string) bool) Diagnosis {
 			f.Files[name] = describeFile(name)
 		}
 		for _, name := range unknown.Ignored {
-			f.Ignored[name] = isIgnored(name)
+			relative, err := filepath.Rel(f.Root, name)
+			f.Ignored[name] = err == nil && tree() != nil && mirror.IsLeft(tree(), filepath.ToSlash(relative))
 		}
 		for _, name := range unknown.Texts {
 			f.Texts[name] = readText(name)
 		}
 		for _, dir := range unknown.HasPython {
-			entries, _ := os.ReadDir(dir) // it may not exist
-			f.HasPython[dir] = slices.ContainsFunc(entries, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == ".py" })
+			f.HasPython[dir] = containsPython(dir)
+		}
+		for _, root := range unknown.Plans {
+			f.Plans[root] = plan()
+		}
+		for _, name := range unknown.Modules {
+			f.Modules[name] = Module{Packages: packagesWith(plan(), name), Paths: pathsOf(tree(), name)}
 		}
 	}
 }

@@ -175,20 +175,46 @@ func (a packageAdvisor) advise(output string) string {
 		return "packages that a job installs last only for that job; to keep them, " + a.declare(installedBy(a.job.Command))
 	}
 	if module == "" {
-		return ""
+		return a.forChangedPackage(output)
 	}
 	return a.forModule(module)
 }
 
-func (a packageAdvisor) forModule(module string) string {
-	problem := fmt.Sprintf("the job's environment has no module %q; ", module)
-	parent, _, isSubmodule := strings.Cut(module, ".")
+// ownSource returns "." or "src" if that directory contains a top-level module, or else "".
+func (a packageAdvisor) ownSource(module string) string {
 	for _, source := range []string{".", "src"} {
-		isLocalPackage := a.dir != "" && a.local.hasPython(filepath.Join(a.dir, source, parent))
-		isLocal := isLocalPackage || a.has(path.Join(source, parent+".py"))
-		if isLocal { // a published package with this name would be someone else's code
-			return problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source)
+		isPackage := a.dir != "" && a.local.hasPython(filepath.Join(a.dir, source, module))
+		if isPackage || a.has(path.Join(source, module+".py")) {
+			return source
 		}
+	}
+	return ""
+}
+
+// forModule returns the advice for a missing module. It rules out the user's own code first, because
+// a published package with the same name would be someone else's.
+func (a packageAdvisor) forModule(module string) string {
+	missing := fmt.Sprintf("the job's environment has no module %q", module)
+	problem := missing + "; "
+	parent, _, isSubmodule := strings.Cut(module, ".")
+	p, isInstalled := a.provider(module)
+	// The job has the parent. Unless several packages share it, the job has another version of it.
+	if isSubmodule && len(a.module(parent).Packages) == 1 {
+		if advice := a.forOtherVersion(parent); advice != "" {
+			return advice
+		}
+		isInstalled = isInstalled && p.Direct
+	}
+	if isInstalled && p.Direct {
+		return a.forLibrary(missing, p)
+	}
+	if !isInstalled && !isSubmodule {
+		if advice := a.forDirectory(module); advice != "" {
+			return problem + advice
+		}
+	}
+	if source := a.ownSource(parent); source != "" && !isInstalled {
+		return problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source)
 	}
 	if dir := a.subproject(); dir != "" {
 		step := "submit from that directory"
@@ -203,8 +229,14 @@ func (a packageAdvisor) forModule(module string) string {
 	if list := a.unusedList(); list != "" {
 		return problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list)
 	}
+	if isInstalled {
+		return a.forIndexPackage(missing, p)
+	}
 	if isSubmodule && python.DistributionOf(module) == "" {
 		return problem + "check the version and extras of " + parent + " that " + a.setupName() + " installs"
+	}
+	if a.local.GotLocalPackages && a.plan().Environment != "" {
+		return missing + ", and neither has yours. " + textfmt.Step + "A local pip install of its package is enough for the next rc run"
 	}
 	if name := python.DistributionOf(module); name != "" {
 		return problem + a.declare(textfmt.ShellWord(name))
@@ -231,8 +263,12 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 		return "a package does not support this Python version; change the package's version, or write a Python version that it supports to .python-version"
 	case module != "" && says(`(?i)failed to build|to build (wheel|editable)|egg_info|build backend returned an error|metadata-generation-failed`):
 		name, _, _ := strings.Cut(module, ".")
+		p, _ := a.provider(name)
+		if p.Direct {
+			return fmt.Sprintf("a package needs your local %s to build; edit %s: add --no-build-isolation to the failed command, and install setuptools, wheel and the source of %[1]s before it", p.Name, a.setupName())
+		}
 		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
-			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(python.DistributionOf(name), name)))
+			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(p.Name, python.DistributionOf(name), name)))
 	// After its last retry, pip reports an unreachable index as a package without versions.
 	case says(`(?s)Retry\(total=0,.*from versions: none`), says(`error sending request for url.*\s*(.*(?i:cause|─▶|hint|help).*\s*)*(rc: .*\s*)*$`):
 		return "the host could not connect to a package server; check the index URL, or ask an administrator about the host's network, proxy and certificates"

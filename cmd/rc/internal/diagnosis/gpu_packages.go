@@ -1,0 +1,50 @@
+package diagnosis
+
+import (
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// This file warns that the user's local version of PyTorch may be too old for a job's GPU.
+
+// unknownArchitecture matches the errors of compilers that predate a GPU.
+var unknownArchitecture = regexp.MustCompile(`sm_\d+\w*'? is not (defined|compatible|a recognized)|Unsupported gpu architecture|Unknown CUDA arch`)
+
+// mayHaveOldPackages reports whether a job failed on a GPU that newer packages may support.
+func mayHaveOldPackages(f Facts) bool {
+	isTooOld := func(card wire.Card) bool { return capabilityOf(card) != 0 && capabilityOf(card) < oldestCapability }
+	if !f.GotLocalPackages || slices.ContainsFunc(f.Job.Cards, isTooOld) {
+		return false
+	}
+	lines := fatalErrors(f.Job, f.Log)
+	return findCardError(lines).noKernel || slices.ContainsFunc(lines, unknownArchitecture.MatchString)
+}
+
+// withOldPackages extends the hint about a job's GPU, which may be empty, if mayHaveOldPackages.
+func withOldPackages(hint string, r *report) string {
+	if !mayHaveOldPackages(r.facts) {
+		return hint
+	}
+	cause := "the job used your local PyTorch version, which may be too old for its GPU. "
+	if hint != "" {
+		cause = hint + textfmt.Step + "Your local PyTorch version, which the job used, may be too old for that GPU"
+	}
+	dir := job.SyncedDir(r.job)
+	if dir == "" || !(&CardAdvice{job: r.job}).Repeatable() {
+		return cause + textfmt.Step + "Upgrade it locally, or submit with --no-local-packages"
+	}
+	id := r.job.ID
+	if r.facts.Array != nil {
+		id = "--failed " + r.facts.Array.ID
+	}
+	if dir == realpath.Of(".") {
+		dir = "."
+	}
+	return cause + textfmt.Step + "Use only the setup: rc again " + id + " --sync " + textfmt.ShellWord(filepath.ToSlash(dir)) + " --no-local-packages"
+}

@@ -1,0 +1,219 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/python"
+	"rcd/internal/packagelist"
+	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
+)
+
+// This file bases the advice about a module on what provides it on the user's machine.
+
+// plan returns what a job would get from the local environment. It is empty if there is none.
+func (a packageAdvisor) plan() python.PackagePlan {
+	if a.top == "" {
+		return python.PackagePlan{}
+	}
+	return lookUp(a.local.Plans, a.top, &a.local.unknown.Plans)
+}
+
+func (a packageAdvisor) module(name string) Module {
+	if a.top == "" {
+		return Module{}
+	}
+	return lookUp(a.local.Modules, name, &a.local.unknown.Modules)
+}
+
+// provider returns the local package that contains a module. If several do, it prefers one that is
+// not from an index, and then one that the user installed by name.
+func (a packageAdvisor) provider(module string) (python.LocalPackage, bool) {
+	plan, names := a.plan(), a.module(module).Packages
+	all := slices.DeleteFunc(slices.Clone(plan.Installed), func(p python.LocalPackage) bool { return !slices.Contains(names, p.Name) })
+	if len(all) == 0 {
+		return python.LocalPackage{}, false
+	}
+	at := slices.IndexFunc(all, func(p python.LocalPackage) bool { return p.Direct })
+	if at < 0 {
+		at = slices.IndexFunc(all, func(p python.LocalPackage) bool { return slices.Contains(a.undeclared(), p.Name) })
+	}
+	return all[max(at, 0)], true
+}
+
+// leftOut returns why rc does not install a local package, or "".
+func (a packageAdvisor) leftOut(name string) string {
+	for _, p := range a.plan().LeftOut {
+		if p.Name == name {
+			return p.Reason
+		}
+	}
+	return ""
+}
+
+// undeclared returns the local top-level packages that the setup lacks and can install by name.
+func (a packageAdvisor) undeclared() (names []string) {
+	for _, p := range a.plan().Undeclared {
+		if a.leftOut(p.Name) == "" {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// keyStep returns the step that turns on local-packages, or "" if that would change nothing.
+func (a packageAdvisor) keyStep() string {
+	if plan := a.plan(); plan.Environment == "" || plan.CompareOnly != "" || a.local.GotLocalPackages {
+		return ""
+	}
+	if a.setupName() == "--setup" {
+		return "Use your local packages: add --local-packages to rc run"
+	}
+	return "Use your local packages: add local-packages: true to defaults in .rc.yaml"
+}
+
+// ways appends the steps that solve a problem: keyStep if it applies, and then step.
+func (a packageAdvisor) ways(problem, step string) string {
+	if key := a.keyStep(); key != "" {
+		return problem + ". " + textfmt.Steps(key, "Or "+step)
+	}
+	return problem + ". " + textfmt.Step + strings.ToUpper(step[:1]) + step[1:]
+}
+
+// forIndexPackage returns the advice for a missing module whose local package is from an index.
+func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) string {
+	if reason := a.leftOut(p.Name); reason != "" { // its name alone could install a stranger's dependency
+		return fmt.Sprintf("%s; it is in your local package %s, which rc does not install because it %s", problem, p.Name, reason)
+	}
+	if a.local.GotLocalPackages {
+		return problem + ". " + textfmt.Steps(
+			"If you installed "+p.Name+" after submitting, use rc run again",
+			"Otherwise, "+a.declare(p.Name))
+	}
+	names := append([]string{p.Name}, slices.DeleteFunc(a.undeclared(), func(name string) bool { return name == p.Name })...)
+	if len(names) > 1 {
+		problem += fmt.Sprintf(", and lacks %d local packages", len(names))
+	}
+	return a.ways(problem, a.declare(strings.Join(names, " ")))
+}
+
+// forLibrary returns the advice for a missing module whose local package is from a path, URL or
+// repository. It never suggests the package's name, which on an index may belong to a stranger.
+func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) string {
+	if p.Dir == "" {
+		return problem + ". " + textfmt.Steps(
+			"You installed "+p.Name+" from a file or URL, which rc does not pass on",
+			"Find that source with pip freeze, and install from it in "+a.setupName())
+	}
+	inProject, err := filepath.Rel(a.top, p.Dir)
+	if err != nil || !filepath.IsLocal(inProject) {
+		return problem + ". " + textfmt.Steps(
+			fmt.Sprintf("You installed %s from %q, which is not uploaded", p.Name, p.Dir),
+			"Move it into the project, and install it from there with pip install -e")
+	}
+	install := a.installDirectory(p.Dir)
+	switch {
+	case p.Path == "":
+		line := "!" + worktree.Pattern(filepath.ToSlash(inProject)+"/")
+		return problem + ", whose directory is ignored. " + textfmt.Steps("Add this line to .rcignore: "+line, "Then "+install)
+	case p.Editable && a.leftOut(p.Name) == "":
+		return a.ways(problem, install)
+	}
+	return problem + "; it is your own package, so " + install
+}
+
+// installDirectory returns the step that makes the setup install a directory of the project.
+func (a packageAdvisor) installDirectory(dir string) string {
+	relative, _ := filepath.Rel(a.dir, dir) // both are absolute
+	relative = filepath.ToSlash(relative)
+	if relative != "." && relative != ".." && !strings.HasPrefix(relative, "../") {
+		relative = "./" + relative // an installer would look for a bare name on the index
+	}
+	return a.addToSetup("-e " + textfmt.ShellWord(relative))
+}
+
+// forDirectory returns the advice for a module that a subdirectory of the project may provide, or "".
+func (a packageAdvisor) forDirectory(module string) string {
+	importDir := ""
+	for _, name := range a.module(module).Paths {
+		full := filepath.Join(a.top, name)
+		parent := filepath.Dir(full)
+		candidates := []string{parent, full}
+		if filepath.Base(parent) == "src" {
+			candidates = append(candidates, filepath.Dir(parent))
+		}
+		for _, dir := range candidates {
+			isInstallable := a.local.file(filepath.Join(dir, "pyproject.toml")).Exists || a.local.file(filepath.Join(dir, "setup.py")).Exists
+			if isInstallable && dir != a.dir {
+				return "it is part of your project, so " + a.installDirectory(dir)
+			}
+		}
+		if importDir == "" && path.Ext(name) != ".py" { // a file such as tools/wandb.py often wraps the package
+			importDir = name
+		}
+	}
+	if importDir == "" || a.ownSource(module) != "" || python.DistributionOf(module) != "" {
+		return ""
+	}
+	parent, _ := filepath.Rel(a.dir, filepath.Join(a.top, path.Dir(importDir))) // both are absolute
+	return fmt.Sprintf("if it is %q, add --env PYTHONPATH=%s; if it is a published package, %s", importDir, a.pathTo(parent), a.declare(module))
+}
+
+var (
+	// changedModule captures the top-level module that lacks a name which the program expects.
+	changedModule = regexp.MustCompile(`(?:ImportError: cannot import name '\w+' from|AttributeError: module) '(\w+)`)
+	// changedAPI matches the other errors that a different version of a package typically causes.
+	changedAPI = regexp.MustCompile(`(?m)^\W*(?:\[rank\d+\]: )?(?:ImportError|AttributeError): `)
+	// lastFrame captures the file of the innermost frame, when applied to the end of a traceback.
+	lastFrame      = regexp.MustCompile(`(?s).*File "([^"\n]+)", line \d+`)
+	installedFrame = regexp.MustCompile(`/site-packages/(\w+)`)
+)
+
+// forChangedPackage returns the advice for an import or attribute error in a package, or "".
+func (a packageAdvisor) forChangedPackage(output string) string {
+	if m := changedModule.FindStringSubmatch(output); m != nil {
+		return a.forOtherVersion(m[1])
+	}
+	// An object without an attribute is usually the program's own mistake.
+	if !changedAPI.MatchString(output) || strings.Contains(output, "object has no attribute") {
+		return ""
+	}
+	frame := lastFrame.FindStringSubmatch(strings.Join(plainLines(a.local.Log), "\n"))
+	if frame == nil {
+		return ""
+	}
+	if m := installedFrame.FindStringSubmatch(frame[1]); m != nil {
+		return a.forOtherVersion(m[1])
+	}
+	return ""
+}
+
+// forOtherVersion suggests local-packages if that may give the job another version of a module.
+// Otherwise it returns "".
+func (a packageAdvisor) forOtherVersion(module string) string {
+	p, found := a.provider(module)
+	if !found || a.keyStep() == "" || a.leftOut(p.Name) != "" || a.pins(p.Name) {
+		return ""
+	}
+	local := cmp.Or(p.Path, p.Version)
+	return fmt.Sprintf("the job's %s may differ from your local one (%s). ", p.Name, textfmt.Line(local)) + textfmt.Step + a.keyStep()
+}
+
+// pins reports whether the setup or its files require one version of a package, which overrides the
+// local version.
+func (a packageAdvisor) pins(name string) bool {
+	text := a.commands
+	for _, line := range a.requirementLines() {
+		requirement, _, _ := strings.Cut(line.text, "#")
+		text += "\n" + requirement
+	}
+	return slices.ContainsFunc(regexp.MustCompile(`([\w.-]+)(?:\[.*?\])? *==`).FindAllStringSubmatch(text, -1), func(m []string) bool {
+		return packagelist.Normalize(m[1]) == name
+	})
+}
