@@ -1,6 +1,18 @@
 package python
 
-import "rcd/internal/packagelist"
+import (
+	"cmp"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/localpath"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/venv"
+	"rcd/internal/packagelist"
+	"rcd/internal/textfmt"
+)
 
 // Submission describes a job, as far as its packages are concerned.
 type Submission struct {
@@ -63,5 +75,83 @@ type LeftOut struct {
 
 // PlanPackages reads the project's virtual environment and decides what the job gets from it.
 func PlanPackages(s Submission) PackagePlan {
-	return PackagePlan{}
+	dir := venv.Find(localpath.UpToRepository(s.Dir))
+	if dir == "" {
+		return PackagePlan{}
+	}
+	s.WorkDir = resolved(cmp.Or(s.WorkDir, s.Dir))
+	s.Dir = resolved(s.Dir)
+	if s.Top != "" {
+		s.Top = resolved(s.Top)
+	}
+	env := venv.Read(dir)
+	for _, p := range env.Packages {
+		if p.Dir != "" {
+			p.Dir = resolved(p.Dir)
+		}
+	}
+	g := newPackageGraph(s, dir, env.Packages)
+	plan := PackagePlan{Environment: dir, CompareOnly: g.compareOnly(env)}
+	list, undeclared := g.list()
+	installs := s.Enabled && plan.CompareOnly == ""
+	if installs {
+		plan.List = list
+	}
+	plan.Undeclared = undeclared
+	plan.AddLine = lineThatAdds(undeclared, s.Setup)
+	for _, p := range env.Packages {
+		local := LocalPackage{Name: p.Name, Version: p.Version, Modules: p.Modules, Direct: !g.fromIndex(p),
+			Editable: p.Origin == venv.Editable, Dir: p.Dir, Path: s.uploadedProject(p.Dir)}
+		plan.Installed = append(plan.Installed, local)
+		if reason := g.leftOut[p.Name]; reason != "" {
+			plan.LeftOut = append(plan.LeftOut, LeftOut{Name: p.Name, Reason: reason, Declared: g.provided[p.Name]})
+		}
+	}
+	// Any other job uses the Python in its PATH, which may well be the local environment.
+	hasOwnPackages := installs || s.Image != "" || strings.TrimSpace(withoutComments(s.Setup)) != ""
+	if hasOwnPackages {
+		plan.Warnings = slices.Concat(env.Warnings, g.editableWarnings(installs, plan.CompareOnly))
+	}
+	return plan
+}
+
+// resolved returns a path without symlinks, or unchanged if it does not exist.
+func resolved(name string) string { return cmp.Or(realpath.Of(name), name) }
+
+// uploadedProject returns the path of dir in the upload, or "" if the job cannot install it from there.
+func (s Submission) uploadedProject(dir string) string {
+	if dir == "" || s.Top == "" {
+		return ""
+	}
+	relative, inside := localpath.Below(s.Top, dir)
+	if !inside {
+		return ""
+	}
+	for _, name := range []string{pyprojectFile, setupFile} {
+		isUploaded := s.Uploaded == nil || s.Uploaded(path.Join(relative, name))
+		if isUploaded && localpath.Exists(filepath.Join(dir, name)) {
+			return relative
+		}
+	}
+	return ""
+}
+
+// lineThatAdds returns a command that installs packages with the installer that the setup uses.
+func lineThatAdds(packages []packagelist.Package, setup string) string {
+	if len(packages) == 0 {
+		return ""
+	}
+	line := installerOf(setup)
+	for _, p := range packages {
+		line += " " + textfmt.ShellWord(p.Pin())
+	}
+	return line
+}
+
+// installerOf returns the command with which a setup installs packages.
+func installerOf(setup string) string {
+	if slices.Contains(strings.Fields(withoutComments(setup)), "uv") {
+		return "uv pip install"
+	}
+	return "pip install"
 }

@@ -1,0 +1,165 @@
+package python
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/cmd/rc/internal/localpath"
+	"rcd/cmd/rc/internal/venv"
+	"rcd/internal/textfmt"
+)
+
+// This file warns about editable packages whose local code a job will not run.
+
+// editableWarnings returns at most one warning for each package. installs is whether the host
+// installs the local packages.
+func (g *packageGraph) editableWarnings(installs bool, compareOnly string) (warnings []string) {
+	for _, p := range g.packages {
+		if p.Origin != venv.Editable {
+			continue
+		}
+		if problem := g.editableProblem(p, installs, compareOnly); problem != "" {
+			warnings = append(warnings, "the job will not have your editable copy of "+p.Name+": "+problem)
+		}
+	}
+	return warnings
+}
+
+// editableProblem returns why the job lacks the package's local code and what to do, or "".
+func (g *packageGraph) editableProblem(p *venv.Package, installs bool, compareOnly string) string {
+	install, bySetup := g.setup.installOf(p)
+	_, clonedByPip := localpath.Below(resolved(g.environment), p.Dir) // -e git+URL
+	switch {
+	case install.absolute || (clonedByPip && g.provided[p.Name]):
+		return ""
+	case g.uploadedProject(p.Dir) == "":
+		return "it is in " + g.describeMissing(p.Dir) + "; " + g.adviseUpload(p.Dir)
+	case g.importsDirectly(p):
+		return ""
+	}
+	relative, _ := localpath.Below(g.setup.lastDir, p.Dir)
+	advice := "add this line at the end of setup: " + installerOf(g.Setup) + " -e " + textfmt.ShellWord(relative)
+	switch {
+	case bySetup:
+	case !installs && compareOnly == "" && g.leftOut[p.Name] == "":
+		return "setup does not install it; set local-packages: true in .rc.yaml, or " + advice
+	case g.leftOut[p.Name] != "":
+		// Installing it in the usual way would ask the index for a package that may be private.
+		return "it " + g.leftOut[p.Name] + "; " + advice + " --no-deps"
+	case !installs:
+		return "setup does not install it; " + advice
+	}
+	for _, pin := range g.setup.pins {
+		if pin.Name != p.Name || pin.Conditional || pin.step <= install.step {
+			continue
+		}
+		switch {
+		case pin.FromURL || pin.reinstall:
+			return pin.where + " installs another copy; remove " + p.Name + " there, or " + advice
+		case !satisfies(p.Version, pin.Specifier):
+			return fmt.Sprintf("%s requires %q, which replaces your version %s; change that requirement, or %s", pin.where, p.Name+pin.Specifier, p.Version, advice)
+		}
+	}
+	return ""
+}
+
+// describeMissing names a project directory that the job does not receive, and says why.
+func (s Submission) describeMissing(dir string) string {
+	relative, inside := localpath.Below(s.Top, dir)
+	switch {
+	case !isProject(dir):
+		return strconv.Quote(dir) + ", which no longer contains a project"
+	case !inside:
+		return strconv.Quote(dir) + ", which is outside the upload"
+	}
+	return strconv.Quote(relative) + ", which is excluded from the upload"
+}
+
+func (s Submission) adviseUpload(dir string) string {
+	relative, inside := localpath.Below(s.Top, dir)
+	switch {
+	case !isProject(dir):
+		return "reinstall or uninstall it locally"
+	case !inside:
+		return "move it into the project and reinstall it, or set sync to a directory that contains both"
+	}
+	return "to upload it, add " + strconv.Quote("!/"+relative+"/") + " to .rcignore"
+}
+
+// importsDirectly reports whether the job finds a package's modules without installing it, in its
+// working directory or through PYTHONPATH.
+func (g *packageGraph) importsDirectly(p *venv.Package) bool {
+	source := p.Dir
+	if localpath.Exists(filepath.Join(p.Dir, "src")) {
+		source = filepath.Join(p.Dir, "src")
+	}
+	for _, layout := range sourceLayouts {
+		hasModule := func(module string) bool {
+			name := filepath.Join(p.Dir, layout, module)
+			return localpath.Exists(name) || localpath.Exists(name+".py")
+		}
+		if hasModule(strings.ReplaceAll(p.Name, "-", "_")) || slices.ContainsFunc(p.Modules, hasModule) {
+			source = filepath.Join(p.Dir, layout)
+			break
+		}
+	}
+	searched := append(strings.Split(g.Env["PYTHONPATH"], ":"), ".")
+	return slices.ContainsFunc(searched, func(dir string) bool { return filepath.Join(g.WorkDir, dir) == source })
+}
+
+// satisfies reports whether a version meets specifiers such as ">=1.2,<2". Unknown syntax passes.
+func satisfies(version, specifiers string) bool {
+	if version == "" {
+		return true
+	}
+	for _, m := range regexp.MustCompile(`([<>=!~]+)\s*v?(\d[\w.*]*)`).FindAllStringSubmatch(specifiers, -1) {
+		have, haveSuffix := splitVersion(version)
+		want, wantSuffix := splitVersion(m[2])
+		given := len(want)
+		for len(have) < len(want) {
+			have = append(have, 0)
+		}
+		for len(want) < len(have) {
+			want = append(want, 0)
+		}
+		order := cmp.Or(slices.Compare(have, want), cmp.Compare(suffixRank(haveSuffix), suffixRank(wantSuffix)), strings.Compare(haveSuffix, wantSuffix))
+		equal := order == 0 || (wantSuffix == "*" && slices.Equal(have[:given], want[:given]))
+		allowed, known := map[string]bool{
+			"==": equal, "===": equal, "!=": !equal, ">=": order >= 0, ">": order > 0, "<=": order <= 0, "<": order < 0,
+			"~=": order >= 0 && slices.Equal(have[:given-1], want[:given-1]),
+		}[m[1]]
+		if known && !allowed {
+			return false
+		}
+	}
+	return true
+}
+
+// splitVersion returns the numbers of a version, at least one, and a suffix such as "rc1".
+func splitVersion(version string) (numbers []int, suffix string) {
+	version, _, _ = strings.Cut(version, "+")
+	suffix = strings.TrimLeft(version, ".0123456789")
+	for part := range strings.SplitSeq(strings.Trim(strings.TrimSuffix(version, suffix), "."), ".") {
+		number, _ := strconv.Atoi(part) // an empty part is 0
+		numbers = append(numbers, number)
+	}
+	return numbers, suffix
+}
+
+// suffixRank orders the versions of one release.
+func suffixRank(suffix string) int {
+	switch {
+	case strings.HasPrefix(suffix, "dev"):
+		return -2
+	case strings.HasPrefix(suffix, "post"):
+		return 1
+	case suffix != "":
+		return -1
+	}
+	return 0
+}

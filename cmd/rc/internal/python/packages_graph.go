@@ -1,0 +1,225 @@
+package python
+
+import (
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/venv"
+	"rcd/internal/packagelist"
+)
+
+// This file decides which local packages a job installs by name, and which it must not request.
+
+// installers come with every environment, so their local versions say nothing about the project.
+var installers = []string{"pip", "uv", "wheel"}
+
+// gpuLibraries are the prefixes of NVIDIA's libraries. Their versions follow the build of PyTorch or
+// JAX, which differs between platforms.
+var gpuLibraries = []string{"nvidia-cu", "nvidia-nccl", "nvidia-nv", "cuda-toolkit", "cuda-bindings"}
+
+// packageGraph is the local packages, their requirements, and what the setup does about them.
+type packageGraph struct {
+	Submission
+	environment string
+	packages    []*venv.Package // sorted by name
+	byName      map[string]*venv.Package
+	setup       *setupContents
+	// requires contains each package's requirements, including those under an extra that another
+	// package requests.
+	requires map[string][]venv.Requirement
+	provided map[string]bool   // the setup installs it, directly or as a dependency
+	leftOut  map[string]string // the reason for each package that the job must not request
+}
+
+func newPackageGraph(s Submission, environment string, packages []*venv.Package) *packageGraph {
+	g := &packageGraph{Submission: s, environment: environment, packages: packages, setup: readSetup(s),
+		byName: map[string]*venv.Package{}, provided: map[string]bool{}, leftOut: map[string]string{}}
+	var all []venv.Requirement
+	declared := slices.Clone(g.setup.named)
+	for _, p := range packages {
+		g.byName[p.Name] = p
+		all = append(all, venv.Requirement{Name: p.Name})
+		if install, found := g.setup.installOf(p); found {
+			declared = append(declared, venv.Requirement{Name: p.Name, Extras: install.extras})
+		}
+	}
+	g.requires = g.closure(all)
+	for name := range g.closure(declared) {
+		g.provided[name] = true
+	}
+	g.leaveOut()
+	return g
+}
+
+// closure returns the local packages that pending leads to, each with the requirements that apply.
+func (g *packageGraph) closure(pending []venv.Requirement) map[string][]venv.Requirement {
+	found := map[string][]venv.Requirement{}
+	visited := map[[2]string]bool{}
+	for ; len(pending) > 0; pending = pending[1:] {
+		p := g.byName[pending[0].Name]
+		for _, extra := range append([]string{""}, pending[0].Extras...) {
+			if p == nil || visited[[2]string{p.Name, extra}] {
+				continue
+			}
+			visited[[2]string{p.Name, extra}] = true
+			var applying []venv.Requirement
+			for _, r := range p.Requires {
+				if (extra == "" && len(r.Under) == 0) || slices.Contains(r.Under, extra) {
+					applying = append(applying, r)
+				}
+			}
+			found[p.Name] = append(found[p.Name], applying...)
+			pending = append(pending, applying...)
+		}
+	}
+	return found
+}
+
+// fromIndex reports whether an index has a package under its name. Without a record of the origin,
+// the evidence is that a package from an index requires it.
+func (g *packageGraph) fromIndex(p *venv.Package) bool {
+	if p.Origin != venv.Legacy {
+		return p.Origin == venv.Index
+	}
+	isIt := func(r venv.Requirement) bool { return r.Name == p.Name }
+	return slices.ContainsFunc(g.packages, func(other *venv.Package) bool {
+		return other.Origin == venv.Index && slices.ContainsFunc(other.Requires, isIt)
+	})
+}
+
+// leaveOut fills leftOut. It includes every dependent, whose installation would ask the index for
+// the name.
+func (g *packageGraph) leaveOut() {
+	for _, p := range g.packages {
+		if reason := g.ownReason(p); reason != "" {
+			g.leftOut[p.Name] = reason
+		}
+	}
+	for changed := true; changed; {
+		changed = false
+		for _, p := range g.packages {
+			for _, r := range g.requires[p.Name] {
+				if g.leftOut[p.Name] == "" && g.leftOut[r.Name] != "" {
+					g.leftOut[p.Name] = "requires " + r.Name + ", which rc does not install"
+					changed = true
+				}
+			}
+		}
+	}
+}
+
+// ownReason returns why a package is left out, regardless of other packages that are, or "".
+func (g *packageGraph) ownReason(p *venv.Package) string {
+	switch {
+	case p.Origin == venv.Editable && g.uploadedProject(p.Dir) == "":
+		return "is installed from " + g.describeMissing(p.Dir)
+	case p.Origin == venv.Editable:
+		for _, r := range g.requires[p.Name] { // after --no-deps, the name may be a private one
+			if g.byName[r.Name] == nil && !r.Conditional && !g.setup.names(r.Name) {
+				return "requires " + r.Name + ", which is not installed locally"
+			}
+		}
+		return ""
+	case p.Origin == venv.Direct:
+		return "was installed from a path, URL or repository"
+	case !g.fromIndex(p):
+		return "has no record of where it was installed from"
+	}
+	if twin := g.setup.gpuTwinOf(p.Name); twin != "" {
+		return "would conflict with " + twin
+	}
+	return ""
+}
+
+// list returns what the host installs, and the top-level packages that the setup lacks.
+func (g *packageGraph) list() (list packagelist.List, undeclared []packagelist.Package) {
+	top, certain := g.topLevel()
+	for _, p := range g.packages {
+		entry := packagelist.Package{Role: packagelist.Dependency, Name: p.Name, Version: portableVersion(p)}
+		switch {
+		case g.leftOut[p.Name] != "" || (slices.Contains(installers, p.Name) && p.Origin != venv.Editable):
+			continue
+		case p.Origin == venv.Editable:
+			entry.Role = packagelist.Editable
+			entry.Path = g.uploadedProject(p.Dir)
+		case p.Name == "setuptools":
+			// Before Python 3.12, every environment has it. Later, the user must have wanted it.
+			if top[p.Name] && allowsMinor(">=3.12", environmentVersion(g.environment)) {
+				entry.Role = packagelist.TopLevel
+			}
+		case top[p.Name]:
+			entry.Role = packagelist.TopLevel
+			if !g.provided[p.Name] {
+				undeclared = append(undeclared, entry)
+			}
+		case !certain[p.Name] && len(g.requires[p.Name]) == 0 && p.Portable() && !g.setup.namesConditionally(p.Name):
+			// The user may import it, like colorama on Windows, and it installs anywhere.
+			entry.Role = packagelist.TopLevel
+		}
+		if entry.Role != packagelist.Dependency || entry.Version != "" {
+			list = append(list, entry)
+		}
+	}
+	return list, undeclared
+}
+
+// topLevel returns the packages to install by name, and those that another package requires on
+// every platform.
+func (g *packageGraph) topLevel() (top, certain map[string]bool) {
+	top, certain = map[string]bool{}, map[string]bool{}
+	required := map[string]bool{}
+	for _, p := range g.packages {
+		for _, r := range g.requires[p.Name] {
+			// What only a left-out package requires is installed by name, unless it may not exist on the host.
+			if r.Name != p.Name && (r.Conditional || g.leftOut[p.Name] == "") {
+				required[r.Name] = true
+				certain[r.Name] = certain[r.Name] || !r.Conditional
+			}
+		}
+	}
+	reached := map[string]bool{}
+	var reach func(name string)
+	reach = func(name string) {
+		if reached[name] {
+			return
+		}
+		reached[name] = true
+		for _, r := range g.requires[name] {
+			if r.Conditional || g.leftOut[name] == "" {
+				reach(r.Name)
+			}
+		}
+	}
+	for _, p := range g.packages {
+		switch {
+		case g.leftOut[p.Name] != "" || p.Origin == venv.Editable:
+			reach(p.Name)
+		case g.setup.namesConditionally(p.Name): // the setup knows where it applies
+			reach(p.Name)
+		case !required[p.Name] || (!certain[p.Name] && p.Requested()):
+			top[p.Name] = true
+			reach(p.Name)
+		}
+	}
+	// What remains hangs on a cycle. Choosing a member of it also covers the cycle's dependencies.
+	for _, p := range g.packages {
+		if reached[p.Name] {
+			continue
+		}
+		if _, inCycle := g.closure(slices.Clone(g.requires[p.Name]))[p.Name]; inCycle {
+			top[p.Name] = true
+			reach(p.Name)
+		}
+	}
+	return top, certain
+}
+
+// portableVersion returns the version to request on another platform, or "" to let the resolver choose.
+func portableVersion(p *venv.Package) string {
+	isLibrary := slices.ContainsFunc(gpuLibraries, func(prefix string) bool { return strings.HasPrefix(p.Name, prefix) })
+	if isLibrary || p.Name == "triton" {
+		return ""
+	}
+	version, _, _ := strings.Cut(p.Version, "+")
+	return version
+}

@@ -1,0 +1,403 @@
+package python
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"rcd/cmd/rc/internal/localpath"
+	"rcd/cmd/rc/internal/venv"
+	"rcd/internal/packagelist"
+	"rcd/internal/script"
+)
+
+// This file finds what a setup installs. It understands common commands, and the files they name.
+
+var (
+	commentPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)(^|[ \t])#.*`) })
+	// relativePath matches a directory in a lock file or a conda file.
+	relativePath = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?:\b(?:editable|directory|path|url) = "|- +(?:-e|--editable) +)([^":\n]+)`)
+	})
+	// valueOptions are the options of pip and uv whose value could be mistaken for a package.
+	valueOptions = []string{"-r", "--requirement", "--requirements", "-c", "--constraint", "--constraints", "-e", "--editable",
+		"-i", "--index-url", "--extra-index-url", "--index", "--default-index", "-f", "--find-links", "--torch-backend",
+		"--extra", "--group", "--override", "-p", "--python", "-t", "--target", "--no-binary", "--only-binary", "-C", "--config-file"}
+	reinstallOptions = []string{"-U", "--upgrade", "--force-reinstall", "--reinstall", "-I", "--ignore-installed"}
+)
+
+// setupContents is what a setup and its files install.
+type setupContents struct {
+	named   []venv.Requirement
+	pins    []setupPin
+	paths   map[string]pathInstall // by resolved directory
+	members map[string]bool        // the names that uv takes from its workspace
+	manager string                 // a tool that controls the whole environment, such as "uv sync"
+	source  string                 // the first choice of an index, as a reason to only compare
+	lastDir string                 // where a line at the end of the setup would run
+
+	project   string
+	step      int  // counts the commands
+	reinstall bool // the current command replaces installed packages
+	visited   map[string]bool
+}
+
+// setupPin is a requirement or a constraint, which can replace an installed package.
+type setupPin struct {
+	venv.Requirement
+	where     string // "setup" or the name of a file
+	step      int
+	reinstall bool
+}
+
+// pathInstall is an installation from a directory.
+type pathInstall struct {
+	extras   []string
+	step     int
+	absolute bool // the directory is on the host
+}
+
+func newSetupContents(project string) *setupContents {
+	return &setupContents{project: project, paths: map[string]pathInstall{}, members: map[string]bool{}, visited: map[string]bool{}}
+}
+
+func readSetup(s Submission) *setupContents {
+	c := newSetupContents(s.Dir)
+	start := cmp.Or(s.Top, s.Dir)
+	c.readScript(s.Setup, start, "setup")
+	outsideSubshells := regexp.MustCompile(`\([^()]*\)`).ReplaceAllString(withoutComments(s.Setup), "")
+	c.lastDir = start
+	for _, call := range script.Calls([]string{"sh", "-c", outsideSubshells + "\ntrue"}) {
+		c.lastDir = c.locate(start, call.Dir)
+	}
+	return c
+}
+
+// withoutComments also joins continued lines. Shell scripts and requirements files share this syntax.
+func withoutComments(text string) string {
+	return strings.ReplaceAll(commentPattern().ReplaceAllString(text, ""), "\\\n", " ")
+}
+
+// textOnce returns the text of a file, or "" if it has already been read.
+func (c *setupContents) textOnce(file string) string {
+	if c.visited[file] {
+		return ""
+	}
+	c.visited[file] = true
+	return localText(filepath.Split(file))
+}
+
+// locate returns the local path of a name. Package script does not undo the cd of a subshell, so
+// the project's directory is the second choice.
+func (c *setupContents) locate(dir, name string) string {
+	if filepath.IsAbs(name) {
+		return resolved(name)
+	}
+	if file := filepath.Join(dir, name); localpath.Exists(file) {
+		return resolved(file)
+	}
+	return resolved(filepath.Join(c.project, name))
+}
+
+func (c *setupContents) readScript(text, start, where string) {
+	text = withoutComments(text)
+	for _, m := range variableAssignment().FindAllStringSubmatch(text, -1) {
+		c.noteSetting(where, m[1], m[2])
+	}
+	for _, call := range script.Calls([]string{"sh", "-c", text}) {
+		c.step++
+		dir := c.locate(start, call.Dir)
+		if call.ByShell || strings.HasSuffix(call.File, ".sh") {
+			file := c.locate(dir, call.File)
+			c.readScript(c.textOnce(file), dir, filepath.Base(file))
+			continue
+		}
+		c.readCommand(append([]string{path.Base(call.File)}, call.Args...), dir, where)
+	}
+}
+
+func (c *setupContents) readCommand(words []string, dir, where string) {
+	has := func(word string) bool { return slices.Contains(words, word) }
+	isPip := slices.ContainsFunc(words, func(word string) bool { return strings.TrimRight(word, ".0123456789") == "pip" })
+	c.reinstall = slices.ContainsFunc(reinstallOptions, has)
+	switch {
+	case isPip && has("config") && has("set"):
+		c.noteSetting(where, strings.TrimPrefix(path.Ext(words[len(words)-2]), "."), words[len(words)-1])
+	case isPip && has("install"):
+		c.readArguments(words[slices.Index(words, "install")+1:], dir, dir, where, true)
+	case (isPip && has("sync")) || has("pip-sync"):
+		c.manager = "pip sync"
+		c.readNamedLists(words, dir)
+	case has("uv") && (has("sync") || has("export")):
+		c.manager = "uv sync"
+		c.readManagedProject(dir, uvLock)
+	case has("install") && (has("poetry") || has("pdm") || has("pipenv")):
+		c.manager = words[slices.IndexFunc(words, func(word string) bool { return word == "poetry" || word == "pdm" || word == "pipenv" })]
+		c.readManagedProject(dir, c.manager+".lock", "Pipfile")
+	case words[0] == "pixi":
+		c.manager = "pixi"
+		c.readManagedProject(dir, pixiFile)
+	case slices.Contains([]string{"conda", "mamba", "micromamba"}, words[0]) || (words[0] == "create" && has("-p")):
+		// The second form is what remains of "$(command -v conda) env create -p".
+		c.manager = "conda"
+		for _, word := range words {
+			c.mention(word)
+			if ext := path.Ext(word); ext == ".yml" || ext == ".yaml" {
+				c.readLoosely(c.locate(dir, word))
+			}
+		}
+	case strings.HasPrefix(words[0], "python") && has(setupFile) && (has("develop") || has("install")):
+		c.installProject(dir, pathInstall{})
+	default: // such as sed or cat, in a pipe to the installer
+		c.readNamedLists(words, dir)
+	}
+}
+
+func (c *setupContents) readNamedLists(words []string, dir string) {
+	for _, word := range words {
+		if strings.HasSuffix(word, ".txt") && strings.Contains(word, "requirements") {
+			c.readRequirements(c.locate(dir, word), dir, true)
+		}
+	}
+}
+
+// readArguments reads the arguments of pip install, or a line of a requirements file. Packages are
+// relative to dir, and included files to base. installs is false for constraints.
+func (c *setupContents) readArguments(args []string, dir, base, where string, installs bool) {
+	for i := 0; i < len(args); i++ {
+		if !strings.HasPrefix(args[i], "-") {
+			c.readTarget(args[i], dir, where, installs)
+			continue
+		}
+		option, value, hasValue := strings.Cut(args[i], "=")
+		switch {
+		case len(args[i]) > 2 && strings.Contains("rceif", args[i][1:2]): // -rfile
+			option, value = args[i][:2], strings.TrimPrefix(args[i][2:], "=")
+		case !hasValue && slices.Contains(valueOptions, option) && i+1 < len(args):
+			i++
+			value = args[i]
+		case !hasValue:
+			value = "true"
+		}
+		isConstraint := option == "-c" || strings.HasPrefix(option, "--constraint")
+		isList := isConstraint || option == "-r" || strings.HasPrefix(option, "--requirement")
+		switch {
+		case isList && strings.Contains(value, "://"):
+			c.source = cmp.Or(c.source, where+" reads requirements from a URL, which may choose an index")
+		case isList:
+			c.readRequirements(c.locate(base, value), dir, installs && !isConstraint)
+		case option == "-e" || option == "--editable":
+			c.readEditable(value, dir, where)
+		case option == "--group":
+			c.readLoosely(c.locate(dir, pyprojectFile))
+		default:
+			c.noteSetting(where, option, value)
+		}
+	}
+}
+
+func (c *setupContents) readRequirements(file, dir string, installs bool) {
+	name := filepath.Base(file)
+	switch {
+	case strings.HasPrefix(name, "pylock."):
+		c.manager = "a lock file"
+		c.readLoosely(file)
+		return
+	case name == pyprojectFile || name == setupFile:
+		c.readDependencies(filepath.Dir(file), nil)
+		return
+	}
+	for line := range strings.Lines(withoutComments(c.textOnce(file))) {
+		line = strings.TrimSpace(line)
+		option, value, _ := strings.Cut(line, " ")
+		switch {
+		case option == "-e" || option == "--editable": // the path may contain spaces
+			c.readEditable(strings.Trim(value, `"' `), dir, name)
+		case strings.HasPrefix(line, "-"):
+			c.readArguments(strings.Fields(line), dir, filepath.Dir(file), name, installs)
+		case line != "":
+			requirement, _, _ := strings.Cut(line, " --") // such as --hash
+			c.readTarget(requirement, dir, name, installs)
+		}
+	}
+}
+
+// readEditable reads the value of -e, in which a bare name is a directory.
+func (c *setupContents) readEditable(target, dir, where string) {
+	if r, byName := venv.ParseRequirement(target); byName && !r.FromURL {
+		target = "./" + target
+	}
+	c.readTarget(target, dir, where, true)
+}
+
+// readTarget reads a requirement, a path or a URL.
+func (c *setupContents) readTarget(target, dir, where string, installs bool) {
+	r, byName := venv.ParseRequirement(target)
+	location, _, _ := strings.Cut(target, ";")
+	if r.FromURL {
+		_, location, _ = strings.Cut(location, "@")
+	}
+	location, egg, _ := strings.Cut(location, "#egg=")
+	location, extras, _ := strings.Cut(strings.TrimSpace(location), "[")
+	location = strings.TrimPrefix(strings.TrimPrefix(location, "file:"), "//")
+	location = strings.NewReplacer("/${PROJECT_ROOT}", ".", "${PROJECT_ROOT}", ".", "{root:uri}", ".", "${PWD}", ".", "$PWD", ".").Replace(location)
+	project := c.locate(dir, location)
+	// pip reads a bare name as a package, even beside a directory of that name.
+	if mayBePath := !byName || r.FromURL; mayBePath && location != "" && (isProject(project) || path.IsAbs(location)) {
+		c.installProject(project, pathInstall{extras: slices.Concat(r.Extras, venv.Names(extras)), absolute: path.IsAbs(location)})
+		return
+	}
+	if names := venv.Names(egg); len(names) > 0 {
+		r, byName = venv.Requirement{Name: names[0], FromURL: true}, true
+	}
+	if !byName {
+		// A repository or a wheel usually has the name of its package.
+		stem, _, _ := strings.Cut(path.Base(location), "@")
+		if strings.HasSuffix(stem, ".whl") {
+			stem, _, _ = strings.Cut(stem, "-")
+		}
+		r = venv.Requirement{Name: packagelist.Normalize(strings.TrimSuffix(stem, ".git")), FromURL: true}
+	}
+	if installs {
+		c.named = append(c.named, r)
+	}
+	c.pins = append(c.pins, setupPin{Requirement: r, where: where, step: c.step, reinstall: c.reinstall && installs})
+}
+
+func isProject(dir string) bool {
+	return localpath.Exists(filepath.Join(dir, pyprojectFile)) || localpath.Exists(filepath.Join(dir, setupFile))
+}
+
+func (c *setupContents) installProject(dir string, install pathInstall) {
+	earlier, found := c.paths[dir]
+	if found && earlier.step == c.step {
+		return
+	}
+	install.step = c.step
+	install.extras = slices.Concat(earlier.extras, install.extras)
+	c.paths[dir] = install
+	c.readDependencies(dir, install.extras)
+}
+
+// readDependencies reads what the project in dir requires with some extras.
+func (c *setupContents) readDependencies(dir string, extras []string) {
+	declared := localPyproject(dir).Project
+	if declared == nil || len(declared.Dependencies)+len(declared.Extras) == 0 { // they are dynamic, or in another format
+		for _, name := range []string{pyprojectFile, setupFile, "setup.cfg"} {
+			c.readLoosely(filepath.Join(dir, name))
+		}
+		return
+	}
+	requirements := declared.Dependencies
+	for _, extra := range slices.Sorted(maps.Keys(declared.Extras)) {
+		if slices.Contains(extras, packagelist.Normalize(extra)) {
+			requirements = slices.Concat(requirements, declared.Extras[extra])
+		}
+	}
+	reinstall := c.reinstall
+	c.reinstall = false // upgrading a project leaves its dependencies alone
+	for _, requirement := range requirements {
+		c.readTarget(requirement, dir, pyprojectFile, true)
+	}
+	c.reinstall = reinstall
+	c.readUVSources(dir)
+}
+
+// readUVSources reads the dependencies that uv installs from a directory.
+func (c *setupContents) readUVSources(dir string) {
+	var file struct {
+		Tool struct {
+			UV struct{ Sources map[string]any }
+		}
+	}
+	_ = toml.Unmarshal([]byte(localText(dir, pyprojectFile)), &file) // the build reports an invalid file
+	for _, name := range slices.Sorted(maps.Keys(file.Tool.UV.Sources)) {
+		source, _ := file.Tool.UV.Sources[name].(map[string]any)
+		if location, isPath := source["path"].(string); isPath {
+			c.installProject(c.locate(dir, location), pathInstall{absolute: path.IsAbs(location)})
+		}
+		if source["workspace"] == true {
+			c.members[packagelist.Normalize(name)] = true
+		}
+	}
+}
+
+// readManagedProject reads a project that a tool such as uv sync installs, with the tool's files.
+func (c *setupContents) readManagedProject(dir string, files ...string) {
+	c.installProject(dir, pathInstall{})
+	c.readLoosely(filepath.Join(dir, pyprojectFile))
+	root := cmp.Or(workspaceOf(dir), dir)
+	c.readUVSources(root)
+	for _, name := range files {
+		c.readLoosely(filepath.Join(root, name))
+	}
+}
+
+// readLoosely reads a file whose format rc does not parse. Every word counts as a package, and every
+// path as an installation, which errs toward silence.
+func (c *setupContents) readLoosely(file string) {
+	text := withoutComments(c.textOnce(file))
+	dir := filepath.Dir(file)
+	if strings.Contains(text, requirementsFile) {
+		c.readRequirements(filepath.Join(dir, requirementsFile), dir, true)
+	}
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, "sha256") { // most of a lock file
+			continue
+		}
+		c.mention(line)
+		if m := relativePath().FindStringSubmatch(line); m != nil && isProject(c.locate(dir, m[1])) {
+			c.installProject(c.locate(dir, m[1]), pathInstall{absolute: path.IsAbs(m[1])})
+		}
+	}
+}
+
+func (c *setupContents) mention(text string) {
+	for _, name := range venv.Names(text) {
+		c.named = append(c.named, venv.Requirement{Name: name})
+	}
+}
+
+// installOf returns how the setup installs a package from its local directory, if it does.
+func (c *setupContents) installOf(p *venv.Package) (pathInstall, bool) {
+	if install, found := c.paths[p.Dir]; found {
+		return install, true
+	}
+	if p.Dir != "" && c.members[p.Name] {
+		return pathInstall{step: c.step}, true
+	}
+	return pathInstall{}, false
+}
+
+func (c *setupContents) names(name string) bool {
+	return slices.ContainsFunc(c.named, func(r venv.Requirement) bool { return r.Name == name })
+}
+
+func (c *setupContents) namesAlways(name string) bool {
+	return slices.ContainsFunc(c.named, func(r venv.Requirement) bool { return r.Name == name && !r.Conditional })
+}
+
+// namesConditionally reports whether the setup installs a package only on some platforms.
+func (c *setupContents) namesConditionally(name string) bool {
+	return c.names(name) && !c.namesAlways(name)
+}
+
+// gpuTwinOf returns the declared package that has the same modules as a CPU package, or "".
+func (c *setupContents) gpuTwinOf(name string) string {
+	base := strings.TrimSuffix(name, "-cpu")
+	gpu := base + "-gpu"
+	for _, pin := range c.pins {
+		isTwin := strings.HasPrefix(pin.Name, gpu) || (pin.Name == base && base != name)
+		if isTwin && c.names(pin.Name) && !c.namesAlways(name) {
+			return pin.Name
+		}
+	}
+	return ""
+}
