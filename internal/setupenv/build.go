@@ -45,9 +45,9 @@ func (j *job) build(dir string, base *built) (*built, error) {
 		}
 		b, err = w.attemptFromEmpty()
 	}
-	if err != nil && w.suspectsLocal && !isSignal(err) {
+	if err != nil && w.suspect != nil && !isSignal(err) {
 		j.say("setup failed after your local packages were installed; retrying without them")
-		w.withoutLocal = &problem{"setup failed with them", looksTemporary(output.data)}
+		w.withoutLocal = &problem{"setup failed with them", w.suspect.isTemporary() || looksTemporary(output.data)}
 		b, err = w.attemptFromEmpty()
 	}
 	if err != nil {
@@ -76,12 +76,12 @@ type builder struct {
 	record *built
 	cache  cache
 
-	suspectsLocal bool     // the last attempt's setup failed after local packages were installed
-	withoutLocal  *problem // why this attempt omits the local packages; nil: it does not
+	suspect      *localOutcome // of local packages after which the last attempt's setup failed; nil: none
+	withoutLocal *problem      // why this attempt omits the local packages; nil: it does not
 }
 
 func (w *builder) attemptFromEmpty() (*built, error) {
-	w.base, w.suspectsLocal = nil, false
+	w.base, w.suspect = nil, nil
 	if err := cmp.Or(os.RemoveAll(w.dir), os.Mkdir(w.dir, 0o700)); err != nil {
 		return nil, err
 	}
@@ -155,7 +155,9 @@ func (w *builder) populate(env string) error {
 	if err == nil && HasCommands(w.Text) {
 		w.warnOfUV()
 		err = w.run("/bin/sh", "-ec", w.Text, "setup")
-		w.suspectsLocal = err != nil && outcome.started
+		if err != nil && outcome.started {
+			w.suspect = &outcome
+		}
 	}
 	if err == nil && w.local.sum != "" {
 		w.record.Local = w.local.record(outcome, installedIn(env), os.Getenv(jobIDEnv))

@@ -87,6 +87,16 @@ type localOutcome struct {
 	failed  map[string]problem // by name, the packages whose local version was not installed
 }
 
+// isTemporary reports whether any failure may not recur.
+func (o localOutcome) isTemporary() bool {
+	for _, why := range o.failed {
+		if why.temporary {
+			return true
+		}
+	}
+	return o.skipped != nil && o.skipped.temporary
+}
+
 // record compares the list with what is installed after the setup, which can both repair a failure
 // and replace a package. job is the one whose log has the details.
 func (l localPackages) record(outcome localOutcome, installed map[string]distribution, job string) localRecord {
@@ -99,6 +109,9 @@ func (l localPackages) record(outcome localOutcome, installed map[string]distrib
 			continue
 		}
 		why, failed := outcome.failed[p.Name]
+		if !present && p.Role == packagelist.Dependency {
+			continue // nothing requires it on this platform
+		}
 		r.Provisional = r.Provisional || why.temporary
 		switch {
 		case p.Role == packagelist.Editable && present:
@@ -110,7 +123,7 @@ func (l localPackages) record(outcome localOutcome, installed map[string]distrib
 		case outcome.skipped != nil:
 		case present:
 			different = append(different, fmt.Sprintf("%s %s (local %s)", p.Name, has.version, p.Version))
-		case p.Role != packagelist.Dependency:
+		default:
 			missing = append(missing, fmt.Sprintf("%s (%s)", p.Name, cmp.Or(why.reason, "removed by setup")))
 		}
 	}

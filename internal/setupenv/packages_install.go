@@ -26,7 +26,8 @@ const failureLines = 15
 // and compilers.
 const temporarySigns = `(?i)failed to fetch|error sending request|could not be queried|HTTP (status|error)|network (is|timeout|conn)|` +
 	`name resolution|name or service not known|could not resolve host|urlopen error|connection ?(refused|reset|error|broken|aborted)|` +
-	`timed out|no space left|quota exceeded|input/output error|cannot allocate memory|\bkilled\b|\(signal: `
+	`timed out|no space left|quota exceeded|input/output error|cannot allocate memory|\bkilled\b|\(signal: |` +
+	`from versions: none` // pip's report of a failing index
 
 func looksTemporary(output []byte) bool { return regexp.MustCompile(temporarySigns).Match(output) }
 
@@ -34,7 +35,7 @@ func looksTemporary(output []byte) bool { return regexp.MustCompile(temporarySig
 type uvError struct {
 	problem
 	output []byte
-	// ofHost means that the network or the disk has failed, which says nothing about the package.
+	// ofHost means that other packages would probably fail in the same way.
 	ofHost bool
 }
 
@@ -45,6 +46,8 @@ func classify(output []byte) *uvError {
 	has := func(text string) bool { return bytes.Contains(output, []byte(text)) }
 	e := &uvError{output: output}
 	switch {
+	case has("client error (4"), has("could not be queried"):
+		e.problem = problem{"refused by the package index", true}
 	case looksTemporary(output):
 		e.problem, e.ofHost = problem{"the host had a network, disk or memory error", true}, true
 	case has("Failed to build"), has("uild backend"), has("Failed to download and build"):
@@ -117,7 +120,7 @@ func (in *installer) install() error {
 	if err := in.pipInstall(in.log, nil, args...); !isUVError(err) {
 		return err
 	}
-	in.say("the local packages cannot be installed together; installing those that work on this host")
+	in.say("installing the local packages separately, to keep those that work on this host")
 	if err := in.installWheels(published); err != nil {
 		return err
 	}
@@ -199,6 +202,9 @@ func (in *installer) installOne(p packagelist.Package, attempts ...[]string) err
 		}
 		first = cmp.Or(first, e)
 		in.failed[p.Name] = problem{first.reason, e.temporary || in.failed[p.Name].temporary}
+		if e.ofHost && p.Role == packagelist.Editable {
+			break // success with --no-deps would hide the failure
+		}
 	}
 	lines := slices.Collect(strings.Lines(string(first.output)))
 	in.say("cannot install %s:", p.Name)
@@ -243,6 +249,9 @@ func (in *installer) uvPip(log io.Writer, verb string, args ...string) error {
 			script += "export SETUPTOOLS_SCM_PRETEND_VERSION_FOR_" + strings.ToUpper(strings.ReplaceAll(p.Name, "-", "_")) + "=" + p.Version + "; "
 		}
 	}
+	for _, assignment := range literalAssignments(in.Text) {
+		script += "export " + assignment + "; "
+	}
 	output := &tail{}
 	in.output = io.MultiWriter(output, log)
 	words := []string{"-ec", script + `exec uv pip "$@"`, in.workDir, verb, "--python", filepath.Join(in.env, "bin", "python")}
@@ -251,6 +260,19 @@ func (in *installer) uvPip(log io.Writer, verb string, args ...string) error {
 		return classify(output.data)
 	}
 	return err
+}
+
+// literalAssignments returns the variables that a setup sets to constants, such as CMAKE_ARGS=-DCUDA=on.
+// Builds of local packages need them, because the setup keeps whatever is already installed.
+func literalAssignments(text string) (all []string) {
+	word := regexp.MustCompile(`#.*|(?:"[^"]*"|'[^']*'|[^\s;&|"'])+`)
+	literal := regexp.MustCompile(`^[A-Z][A-Z0-9_]*=("[^"$\\\x60]*"|'[^']*'|[\w./:,+@-][\w./:,+=@-]*)$`)
+	for _, w := range word.FindAllString(text, -1) {
+		if literal.MatchString(w) && !strings.HasPrefix(w, "PATH=") {
+			all = append(all, w)
+		}
+	}
+	return all
 }
 
 // writeList writes a requirements file outside the project. It returns a relative path, because uv

@@ -19,6 +19,13 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[2] == Verb {
 		os.Exit(Main(os.Args[3:]))
 	}
+	if fake := fakePrograms[filepath.Base(os.Args[0])]; fake != nil {
+		if err := fake(os.Args[1:]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
 	os.Exit(m.Run())
 }
 

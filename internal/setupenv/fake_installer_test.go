@@ -1,0 +1,91 @@
+package setupenv
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// fakePrograms are run through links to the test binary.
+var fakePrograms = map[string]func(args []string) error{"python3": fakePython, "uv": fakeInstaller, "pip": fakeInstaller}
+
+const fakeSite = "lib/python3.11/site-packages"
+
+func fakePython(args []string) error {
+	if args[1] == "-c" {
+		_, err := fmt.Println(`{"version": "3.11", "venv": true, "ensurepip": true, "packages": ["/host"]}`)
+		return err
+	}
+	env := args[3]
+	return errors.Join(os.MkdirAll(filepath.Join(env, fakeSite), 0o755), os.MkdirAll(filepath.Join(env, "bin"), 0o755),
+		os.WriteFile(filepath.Join(env, "bin/python"), nil, 0o755), os.WriteFile(filepath.Join(env, "pyvenv.cfg"), nil, 0o644))
+}
+
+// fakeIndex has the releases, the newest first, with their requirement.
+var fakeIndex = [][3]string{{"numpy", "2"}, {"numpy", "1"}, {"six", "2"}, {"six", "1"}, {"dateutil", "1", "six"}}
+
+// fakeInstaller installs everything or nothing, like uv. Each package is a file in $RC_ENV/has with
+// its version. $FAKE_ERROR makes it fail when it runs as uv.
+func fakeInstaller(args []string) error {
+	if text := os.Getenv("FAKE_ERROR"); text != "" && args[0] == "pip" {
+		if text == "signal" {
+			return syscall.Kill(os.Getpid(), syscall.SIGKILL)
+		}
+		return errors.New(text)
+	}
+	env := os.Getenv("RC_ENV")
+	var wanted []string
+	var overrides string
+	chosen := map[string]string{}
+	for i := slices.Index(args, "install") + 1; i > 0 && i < len(args); i++ {
+		option, value, joined := strings.Cut(args[i], "=")
+		switch {
+		case option[0] != '-':
+			wanted = append(wanted, args[i])
+		case !joined && !strings.HasPrefix(option, "--no-"):
+			i++
+			value = args[i]
+		}
+		switch option {
+		case "--override":
+			text, _ := os.ReadFile(value)
+			overrides = string(text)
+		case "--editable":
+			dir := strings.TrimPrefix(value, "file://")
+			if text, _ := os.ReadFile(dir + "/setup.py"); string(text) != os.Getenv("BUILD_WITH") {
+				return errors.New("error: Failed to build " + value)
+			}
+			chosen[filepath.Base(dir)] = "fork"
+		}
+	}
+	for i := 0; i < len(wanted); i++ {
+		name, version, _ := strings.Cut(wanted[i], "==")
+		satisfied := chosen[name] != "" || (version == "" && exists(filepath.Join(env, "has", name)))
+		if satisfied || strings.Contains(overrides, name+" ;") {
+			continue
+		}
+		at := slices.IndexFunc(fakeIndex, func(r [3]string) bool { return r[0] == name && strings.HasPrefix(r[1], version) })
+		if at < 0 {
+			return errors.New("error: No solution found for " + name)
+		}
+		chosen[name] = fakeIndex[at][1]
+		if required := fakeIndex[at][2]; required != "" && !slices.Contains(args, "--no-deps") {
+			wanted = append(wanted, required)
+		}
+	}
+	var err error
+	for name, version := range chosen {
+		info, has := filepath.Join(env, fakeSite, name+".dist-info"), filepath.Join(env, "has", name)
+		err = errors.Join(err, os.RemoveAll(info), os.RemoveAll(has), os.Mkdir(info, 0o755), os.MkdirAll(filepath.Dir(has), 0o755),
+			os.WriteFile(info+"/METADATA", []byte("Name: "+name+"\nVersion: "+version+"\n"), 0o644),
+			os.WriteFile(has, []byte(name+"="+version+" "), 0o644))
+		if version == "fork" {
+			err = errors.Join(err, os.WriteFile(info+"/direct_url.json", []byte(`{"dir_info": {}}`), 0o644))
+		}
+	}
+	return err
+}
