@@ -119,9 +119,13 @@ defaults:
   mirror-home: true
   # Connect your terminal to the job, for colors, input() and breakpoint().
   interactive: true
-  # Install dependencies. Each host caches them until the requirements change.
+` + valueIf(setup.LocalPackages, localPackagesKey) + `  # Install dependencies. Each host caches them until the requirements change.
 ` + setupKey(setup) + volumeKey, nil
 }
+
+const localPackagesKey = `  # Install your virtual environment's packages before setup. Requires rc 0.10.
+  local-packages: true
+`
 
 // setupKey returns the lines of the key setup.
 func setupKey(p *python.Proposal) string {

@@ -13,6 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"rcd/cmd/rc/internal/localpath"
+	"rcd/internal/packagelist"
 	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 )
@@ -63,6 +64,8 @@ type Proposal struct {
 	Sync     string   // the directory to upload, relative to the project: ".", ".." or higher
 	Commands []string // the lines of the setup
 	Notes    []string // sentences for the reader of the file
+	// LocalPackages is set if the project has a virtual environment and no lock file.
+	LocalPackages bool
 }
 
 // Propose returns the settings for the project in dir. names are the files that a job would get,
@@ -78,7 +81,7 @@ func Propose(dir string, names []string) (*Proposal, error) {
 		p.commands = append([]string{"cd " + textfmt.ShellWord(here)}, p.commands...)
 	}
 	p.recordPython(dir)
-	return &Proposal{Sync: up, Commands: p.commands, Notes: p.notes}, nil
+	return &Proposal{Sync: up, Commands: p.commands, Notes: p.notes, LocalPackages: p.localPackages}, nil
 }
 
 // proposal is a set-up with the remarks for its reader.
@@ -86,6 +89,7 @@ type proposal struct {
 	commands, notes []string
 	install         string   // the command that installs packages
 	needs           []string // the absolute paths that the commands use
+	localPackages   bool     // see Proposal
 }
 
 // maxNamed limits the names in a note, to keep the file short.
@@ -160,6 +164,8 @@ type pythonProject struct {
 	sentFiles
 	pyproject
 	script string // the text of setup.py
+	// local describes the project's virtual environment. If there is one, it replaces the guesses.
+	local PackagePlan
 }
 
 // proposeSetup returns the set-up for the files. A lock file comes first, because it has the exact versions.
@@ -175,6 +181,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	if py.script, err = f.read(setupFile); err != nil {
 		return nil, err
 	}
+	py.local = PlanPackages(Submission{Dir: f.dir})
 	lists := f.requirementLists()
 	locks := chooseLists(f.pylocks())
 	conda := slices.IndexFunc(condaFiles, f.has)
@@ -193,16 +200,37 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		if err := py.installLocks(p, locks, text); err != nil {
 			return nil, err
 		}
-	case conda >= 0 && len(lists) == 0 && !declares:
+	case conda >= 0 && len(lists) == 0 && !declares && !py.hasEnvironment():
 		p.notes = append(p.notes, "Requires micromamba or conda in PATH on the host or in the image.")
 		p.commands = []string{`rm -r "$RC_ENV"`, `$(command -v micromamba || echo conda) env create -y -p "$RC_ENV" -f ` + condaFiles[conda]}
 	default:
 		py.installWithoutLock(p, lists, text)
+		py.useLocalPackages(p)
 	}
 	py.installLibrary(p)
 	p.noteInvalidParents(f.dir)
 	py.addAdvice(p, text)
 	return p, nil
+}
+
+func (py *pythonProject) hasEnvironment() bool { return py.local.Environment != "" }
+
+// useLocalPackages turns on the local packages if there are any, and makes the upload include the
+// editable ones in the repository. Each submission warns of the others.
+func (py *pythonProject) useLocalPackages(p *proposal) {
+	p.localPackages = py.hasEnvironment()
+	for _, installed := range py.local.Installed {
+		if _, inRepository := localpath.Below(localpath.Repository(py.dir), installed.Dir); installed.Editable && inRepository {
+			p.needs = append(p.needs, installed.Dir)
+		}
+	}
+}
+
+// hasRelease reports whether the local environment has a package from an index.
+func (py *pythonProject) hasRelease(name string) bool {
+	return slices.ContainsFunc(py.local.Installed, func(installed LocalPackage) bool {
+		return installed.Name == packagelist.Normalize(name) && !installed.Direct
+	})
 }
 
 // pixiCommands put the environment of pixi below $RC_ENV, with a script that activates it.

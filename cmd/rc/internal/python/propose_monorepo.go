@@ -201,7 +201,7 @@ func (p *proposal) installUnpinned(lists []string, omit string) string {
 // declares it by path. They come last, so that the library's requirements win over outdated pins.
 func (py *pythonProject) installLibrary(p *proposal) {
 	lib := py.libraryAbove()
-	if lib == nil {
+	if lib == nil || py.hasRelease(lib.distribution()) {
 		return
 	}
 	if slices.Contains(p.needs, lib.dir) && lib.dir != workspaceOf(py.dir) {
@@ -227,7 +227,7 @@ func (py *pythonProject) installLibrary(p *proposal) {
 		case outdated && installsLists && strings.HasSuffix(lists, ".txt"):
 			p.notes = append(p.notes, "The requirements were pinned for "+name+" "+pin[2]+", so sed removes their versions.")
 			p.commands[i] = p.installUnpinned(strings.Split(lists, " -r "), spellings)
-			if missing := py.unlistedImports(requirements, lib); missing != nil {
+			if missing := py.unlistedImports(requirements, lib); missing != nil && !p.localPackages {
 				p.notes = append(p.notes, "The code also imports packages missing from the requirements: "+strings.Join(missing, ", "))
 				p.commands[i] += eachAfter(" ", missing)
 			}

@@ -20,8 +20,11 @@ var (
 	plainJAX     = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)(^|["' ])jax($|[\s"'=<>~;])`) })
 )
 
-// hostPackages is a set-up without commands.
-const hostPackages = "# uses the packages of the host"
+// Setups without commands, for projects without and with local packages.
+const (
+	hostPackages = "# uses the packages of the host"
+	noCommands   = "# nothing else to install"
+)
 
 // textOf returns the contents of lists, as far as they can be read.
 func (f sentFiles) textOf(lists []requirementList) (all string) {
@@ -35,6 +38,26 @@ func (f sentFiles) textOf(lists []requirementList) (all string) {
 // addAdvice gives Python code an environment in any case, and notes what a job may lack. declared is the text of
 // pyproject.toml.
 func (py *pythonProject) addAdvice(p *proposal, declared string) {
+	if !p.localPackages {
+		py.followReadme(p)
+	} else if len(p.commands) == 0 {
+		p.notes = append(p.notes, "Without a local environment, jobs get only what setup installs. To support", "such checkouts, add a line such as: uv pip install -r requirements.txt")
+		p.commands = []string{noCommands}
+	}
+	if len(p.commands) == 0 && slices.ContainsFunc(py.names, func(name string) bool { return path.Ext(name) == ".py" }) {
+		p.notes = append(p.notes, "To install packages, add a line such as: uv pip install torch")
+		p.commands = []string{hostPackages}
+	}
+	all := declared + py.script + py.textOf(py.requirementLists()) + strings.Join(p.commands, "\n")
+	usesJAX := plainJAX().MatchString(all) || py.hasRelease("jax")
+	hasPlugin := strings.Contains(all, "jax[cuda") || py.hasRelease("jax-cuda12-plugin") || py.hasRelease("jax-cuda13-plugin")
+	if usesJAX && !hasPlugin {
+		p.notes = append(p.notes, "The default jax package is CPU-only. Add: uv pip install 'jax[cuda12]'")
+	}
+}
+
+// followReadme installs the packages that the README names, or notes its extras.
+func (py *pythonProject) followReadme(p *proposal) {
 	readme := py.textOf([]requirementList{{file: "README.md"}, {file: "README.rst"}, {file: "README"}, {file: "readme.md"}})
 	for _, m := range installLine().FindAllStringSubmatch(readme, -1) {
 		if len(p.commands) > 0 && !strings.Contains(m[1], "[") {
@@ -45,13 +68,5 @@ func (py *pythonProject) addAdvice(p *proposal, declared string) {
 			p.commands = []string{p.install + " " + m[1]}
 		}
 		break
-	}
-	if len(p.commands) == 0 && slices.ContainsFunc(py.names, func(name string) bool { return path.Ext(name) == ".py" }) {
-		p.notes = append(p.notes, "To install packages, add a line such as: uv pip install torch")
-		p.commands = []string{hostPackages}
-	}
-	all := declared + py.script + py.textOf(py.requirementLists()) + strings.Join(p.commands, "\n")
-	if plainJAX().MatchString(all) && !strings.Contains(all, "jax[cuda") {
-		p.notes = append(p.notes, "The default jax package is CPU-only. Add: uv pip install 'jax[cuda12]'")
 	}
 }
