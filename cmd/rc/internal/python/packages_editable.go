@@ -37,6 +37,8 @@ func (g *packageGraph) editableProblem(p *venv.Package, installs bool, compareOn
 	switch {
 	case install.absolute || (clonedByPip && g.provided[p.Name]):
 		return ""
+	case g.Top == "" && g.importsDirectly(p): // the job runs in this directory, on a shared file system
+		return ""
 	case g.uploadedProject(p.Dir) == "":
 		return "it is in " + g.describeMissing(p.Dir) + "; " + g.adviseUpload(p.Dir)
 	case g.importsDirectly(p):

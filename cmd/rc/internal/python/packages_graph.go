@@ -142,11 +142,12 @@ func (g *packageGraph) list() (list packagelist.List, undeclared []packagelist.P
 		case p.Origin == venv.Editable:
 			entry.Role = packagelist.Editable
 			entry.Path = g.uploadedProject(p.Dir)
-		case p.Name == "setuptools":
+		case p.Name == "setuptools" && top[p.Name]:
 			// Before Python 3.12, every environment has it. Later, the user must have wanted it.
-			if top[p.Name] && allowsMinor(">=3.12", environmentVersion(g.environment)) {
-				entry.Role = packagelist.TopLevel
+			if !allowsMinor(">=3.12", environmentVersion(g.environment)) {
+				continue
 			}
+			entry.Role = packagelist.TopLevel
 		case top[p.Name]:
 			entry.Role = packagelist.TopLevel
 			if !g.provided[p.Name] {

@@ -30,6 +30,8 @@ var (
 	valueOptions = []string{"-r", "--requirement", "--requirements", "-c", "--constraint", "--constraints", "-e", "--editable",
 		"-i", "--index-url", "--extra-index-url", "--index", "--default-index", "-f", "--find-links", "--torch-backend",
 		"--extra", "--group", "--override", "-p", "--python", "-t", "--target", "--no-binary", "--only-binary", "-C", "--config-file"}
+	// currentDirectory replaces the ways in which shells, PDM and Hatch refer to it.
+	currentDirectory = strings.NewReplacer("/${PROJECT_ROOT}", ".", "${PROJECT_ROOT}", ".", "{root:uri}", ".", "${PWD}", ".", "$PWD", ".")
 	reinstallOptions = []string{"-U", "--upgrade", "--force-reinstall", "--reinstall", "-I", "--ignore-installed"}
 )
 
@@ -137,6 +139,9 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 		c.readNamedLists(words, dir)
 	case has("uv") && (has("sync") || has("export")):
 		c.manager = "uv sync"
+		if m := regexp.MustCompile(`--(?:project|directory)[ =](\S+)`).FindStringSubmatch(strings.Join(words, " ")); m != nil {
+			dir = c.locate(dir, m[1])
+		}
 		c.readManagedProject(dir, uvLock)
 	case has("install") && (has("poetry") || has("pdm") || has("pipenv")):
 		c.manager = words[slices.IndexFunc(words, func(word string) bool { return word == "poetry" || word == "pdm" || word == "pipenv" })]
@@ -247,12 +252,13 @@ func (c *setupContents) readTarget(target, dir, where string, installs bool) {
 	location, egg, _ := strings.Cut(location, "#egg=")
 	location, extras, _ := strings.Cut(strings.TrimSpace(location), "[")
 	location = strings.TrimPrefix(strings.TrimPrefix(location, "file:"), "//")
-	location = strings.NewReplacer("/${PROJECT_ROOT}", ".", "${PROJECT_ROOT}", ".", "{root:uri}", ".", "${PWD}", ".", "$PWD", ".").Replace(location)
-	project := c.locate(dir, location)
+	location = currentDirectory.Replace(location)
 	// pip reads a bare name as a package, even beside a directory of that name.
-	if mayBePath := !byName || r.FromURL; mayBePath && location != "" && (isProject(project) || path.IsAbs(location)) {
-		c.installProject(project, pathInstall{extras: slices.Concat(r.Extras, venv.Names(extras)), absolute: path.IsAbs(location)})
-		return
+	if mayBePath := !byName || r.FromURL; mayBePath && location != "" {
+		if project := c.locate(dir, location); isProject(project) || path.IsAbs(location) {
+			c.installProject(project, pathInstall{extras: slices.Concat(r.Extras, venv.Names(extras)), absolute: path.IsAbs(location)})
+			return
+		}
 	}
 	if names := venv.Names(egg); len(names) > 0 {
 		r, byName = venv.Requirement{Name: names[0], FromURL: true}, true
@@ -343,14 +349,16 @@ func (c *setupContents) readManagedProject(dir string, files ...string) {
 // readLoosely reads a file whose format rc does not parse. Every word counts as a package, and every
 // path as an installation, which errs toward silence.
 func (c *setupContents) readLoosely(file string) {
-	text := withoutComments(c.textOnce(file))
 	dir := filepath.Dir(file)
-	if strings.Contains(text, requirementsFile) {
-		c.readRequirements(filepath.Join(dir, requirementsFile), dir, true)
-	}
-	for line := range strings.Lines(text) {
-		if strings.Contains(line, "sha256") { // most of a lock file
+	seen := map[string]bool{}
+	for line := range strings.Lines(c.textOnce(file)) {
+		if strings.Contains(line, "sha256") || seen[line] { // most of a lock file
 			continue
+		}
+		seen[line] = true
+		line, _, _ = strings.Cut(line, "#")
+		if strings.Contains(line, requirementsFile) {
+			c.readRequirements(filepath.Join(dir, requirementsFile), dir, true)
 		}
 		c.mention(line)
 		if m := relativePath().FindStringSubmatch(line); m != nil && isProject(c.locate(dir, m[1])) {

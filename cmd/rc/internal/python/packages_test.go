@@ -109,7 +109,7 @@ func TestAWindowsEnvironmentBecomesPortable(t *testing.T) {
 		l.write(l.install(release)+"INSTALLER", installer)
 	}
 	l.write(l.install("colorama 0.4")+"WHEEL", "Tag: py3-none-any\n")
-	l.expect("install colorama==0.4; install docker==7.1; constrain filelock==3.0; constrain pywin32==306; constrain setuptools==65.5; "+
+	l.expect("install colorama==0.4; install docker==7.1; constrain filelock==3.0; constrain pywin32==306; "+
 		"install torch==2.5.0; constrain triton-windows==3.1; install ujson==5", "uv pip install docker==7.1 ujson==5", "")
 }
 
@@ -258,6 +258,7 @@ func TestAWarningSaysWhenTheJobLacksEditableCode(t *testing.T) {
 		{off: true, text: "six @ file:lib/six"},
 		{off: true, setup: "uv sync", file: "pyproject.toml", text: "[project]\ndependencies = ['six']\n[tool.uv.sources]\nsix = {workspace = true}"},
 		{off: true, setup: "uv sync", file: "uv.lock", text: `source = { editable = "lib/six" }`},
+		{off: true, setup: "uv sync --project lib/six"},
 		{dir: ".", file: "six.py", off: true},
 		{dir: "../six", setup: "# uses the packages of the host", off: true},
 	} {
@@ -281,6 +282,15 @@ func TestAWarningSaysWhenTheJobLacksEditableCode(t *testing.T) {
 				t.Errorf("%+v: got %q", c, got)
 			}
 		})
+	}
+}
+
+func TestAJobWithoutAnUploadImportsTheProjectFromItsDirectory(t *testing.T) {
+	l := newLaptop(t)
+	l.installEditable("app 1", ".")
+	l.Top = ""
+	if got := PlanPackages(l.Submission).Warnings; len(got) > 0 {
+		t.Errorf("got %q, want no warning", got)
 	}
 }
 
