@@ -216,7 +216,7 @@ func diagnoseLocally(f Facts, tree func() *worktree.Tree, plan func() python.Pac
 			f.Plans[root] = plan()
 		}
 		for _, name := range unknown.Modules {
-			f.Modules[name] = Module{Packages: packagesWith(plan(), name), Paths: pathsOf(tree(), name)}
+			f.Modules[name] = Module{Packages: packagesWith(plan().Environment, name), Paths: pathsOf(tree(), name)}
 		}
 	}
 }

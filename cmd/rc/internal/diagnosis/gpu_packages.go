@@ -31,13 +31,14 @@ func withOldPackages(hint string, r *report) string {
 	if !mayHaveOldPackages(r.facts) {
 		return hint
 	}
-	cause := "the job used your local PyTorch version, which may be too old for its GPU. "
+	cause := "the job got your local PyTorch, which may be too old for its GPU. "
 	if hint != "" {
-		cause = hint + textfmt.Step + "Your local PyTorch version, which the job used, may be too old for that GPU"
+		cause = hint + textfmt.Step + "The job got your local PyTorch, which may be too old for its GPU"
 	}
+	cause += textfmt.Step + "Upgrade it locally, and submit the job again"
 	dir := job.SyncedDir(r.job)
 	if dir == "" || !(&CardAdvice{job: r.job}).Repeatable() {
-		return cause + textfmt.Step + "Upgrade it locally, or submit with --no-local-packages"
+		return cause + textfmt.Step + "Or submit with --no-local-packages"
 	}
 	id := r.job.ID
 	if r.facts.Array != nil {
@@ -46,5 +47,5 @@ func withOldPackages(hint string, r *report) string {
 	if dir == realpath.Of(".") {
 		dir = "."
 	}
-	return cause + textfmt.Step + "Use only the setup: rc again " + id + " --sync " + textfmt.ShellWord(filepath.ToSlash(dir)) + " --no-local-packages"
+	return cause + textfmt.Step + "Or use only the setup: rc again " + id + " --sync " + textfmt.ShellWord(filepath.ToSlash(dir)) + " --no-local-packages"
 }

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -88,8 +87,8 @@ func (a packageAdvisor) ways(problem, step string) string {
 
 // forIndexPackage returns the advice for a missing module whose local package is from an index.
 func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) string {
-	if reason := a.leftOut(p.Name); reason != "" { // its name alone could install a stranger's dependency
-		return fmt.Sprintf("%s; it is in your local package %s, which rc does not install because it %s", problem, p.Name, reason)
+	if a.leftOut(p.Name) != "" {
+		return a.forLeftOut(problem, p)
 	}
 	if a.local.GotLocalPackages {
 		return problem + ". " + textfmt.Steps(
@@ -101,6 +100,14 @@ func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) s
 		problem += fmt.Sprintf(", and lacks %d local packages", len(names))
 	}
 	return a.ways(problem, a.declare(strings.Join(names, " ")))
+}
+
+// forLeftOut explains why rc does not install a package. It suggests no command, because an
+// installer could fetch a private dependency's name from the index.
+func (a packageAdvisor) forLeftOut(problem string, p python.LocalPackage) string {
+	return problem + ". " + textfmt.Steps(
+		"Your local "+p.Name+" "+a.leftOut(p.Name),
+		"Install it and its dependencies from their sources in "+a.setupName())
 }
 
 // forLibrary returns the advice for a missing module whose local package is from a path, URL or
@@ -122,7 +129,9 @@ func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) string
 	case p.Path == "":
 		line := "!" + worktree.Pattern(filepath.ToSlash(inProject)+"/")
 		return problem + ", whose directory is ignored. " + textfmt.Steps("Add this line to .rcignore: "+line, "Then "+install)
-	case p.Editable && a.leftOut(p.Name) == "":
+	case p.Editable && a.leftOut(p.Name) != "":
+		return a.forLeftOut(problem, p)
+	case p.Editable:
 		return a.ways(problem, install)
 	}
 	return problem + "; it is your own package, so " + install
@@ -201,8 +210,12 @@ func (a packageAdvisor) forOtherVersion(module string) string {
 	if !found || a.keyStep() == "" || a.leftOut(p.Name) != "" || a.pins(p.Name) {
 		return ""
 	}
-	local := cmp.Or(p.Path, p.Version)
-	return fmt.Sprintf("the job's %s may differ from your local one (%s). ", p.Name, textfmt.Line(local)) + textfmt.Step + a.keyStep()
+	problem := "the job's " + p.Name + " may differ from your local one"
+	if p.Direct {
+		return a.ways(problem, a.installDirectory(p.Dir))
+	}
+	version, _, _ := strings.Cut(p.Version, "+") // an index has no builds such as +cpu
+	return a.ways(problem, a.declare(textfmt.ShellWord(packagelist.Package{Name: p.Name, Version: version}.Pin())))
 }
 
 // pins reports whether the setup or its files require one version of a package, which overrides the

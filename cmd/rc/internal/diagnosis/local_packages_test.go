@@ -28,15 +28,17 @@ func withEnvironment() machine {
 				{Name: "acme-inside", Direct: true, Editable: true, Dir: root + "/lib", Path: "lib"},
 				{Name: "acme-ignored", Direct: true, Editable: true, Dir: root + "/vendor/x"},
 				{Name: "acme-outside", Direct: true, Editable: true, Dir: home + "/other"},
+				{Name: "acme-app", Direct: true, Editable: true, Dir: root + "/app", Path: "app"},
 				{Name: "acme-git", Direct: true},
 			},
 			Undeclared: []packagelist.Package{{Name: "plugin"}, {Name: "ruamel-yaml"}, {Name: "tqdm"}},
-			LeftOut:    []python.LeftOut{{Name: "plugin", Reason: "requires acme-git"}},
+			LeftOut:    []python.LeftOut{{Name: "plugin", Reason: "requires acme-git"}, {Name: "acme-app", Reason: "requires acme-git"}},
 		},
 		modules: map[string]Module{
 			"numpy": {Packages: []string{"numpy"}}, "six": {Packages: []string{"six"}}, "plugin": {Packages: []string{"plugin"}},
 			"ruamel": {Packages: []string{"ruamel-yaml"}}, "inside": {Packages: []string{"acme-inside"}},
 			"ignored": {Packages: []string{"acme-ignored"}}, "outside": {Packages: []string{"acme-outside"}},
+			"app":     {Packages: []string{"acme-app"}},
 			"private": {Packages: []string{"acme-git"}},
 		},
 	}
@@ -52,15 +54,16 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 		{output: noModule + "'ruamel'", want: key + " to defaults in .rc.yaml   Or add ruamel-yaml tqdm to requirements.txt"},
 		{output: noModule + "'ruamel'", compareOnly: true, want: "Add ruamel-yaml tqdm to", never: key},
 		{output: noModule + "'ruamel'", got: true, want: "after submitting", never: key},
-		{output: noModule + "'plugin'", want: "because it requires acme-git", never: "requirements.txt"},
+		{output: noModule + "'plugin'", want: "plugin requires acme-git", never: "requirements.txt"},
 		{output: noModule + "'inside'", want: "uv pip install -e ./lib", never: "acme"},
+		{output: noModule + "'app'", want: "acme-app requires acme-git", never: "pip install"},
 		{output: noModule + "'ignored'", want: ".rcignore: !/vendor/x/", never: key},
 		{output: noModule + "'outside'", want: "/home/ann/other", never: "requirements.txt"},
 		{output: noModule + "'private'", want: "file or URL", never: "requirements.txt"},
 		{output: noModule + "'absent'", got: true, want: "local pip install"},
 		{output: noModule + "'absent'", want: "add absent to", never: key},
 		{output: noModule + "'numpy.old'", want: key},
-		{output: "AttributeError: module 'numpy' has no attribute 'float'", want: "numpy may differ from your local one (1.26.4)"},
+		{output: "AttributeError: module 'numpy' has no attribute 'float'", want: key + " to defaults in .rc.yaml   Or add numpy==1.26.4 to"},
 		{output: "ImportError: cannot import name 'Inf' from 'numpy.core' (/x.py)", want: key},
 		{output: removed + "AttributeError: `np.float_` was removed in the NumPy 2.0 release.", want: key},
 		{output: removed + "AttributeError: 'Net' object has no attribute 'fc'"},
@@ -108,24 +111,26 @@ func TestModulesAreMappedToTheirPackages(t *testing.T) {
 	for _, site := range []string{"lib/python3.12/site-packages/", "Lib/site-packages/"} {
 		dir := t.TempDir()
 		for name, text := range map[string]string{
-			site + "PyYAML-6.0.dist-info/RECORD":   "yaml/__init__.py,sha256=x,1\r\n_yaml.cpython-312.so,,\r\n",
-			site + "protobuf-5.0.dist-info/RECORD": "google/protobuf/any.py,,\n",
-			site + "my_lib-1.dist-info/RECORD":     "_my_lib.pth,,\n",
-			site + "_my_lib.pth":                   filepath.Join(dir, "code") + "\n",
-			"code/acme/core.py":                    "",
+			site + "PyYAML-6.0.dist-info/RECORD":     "yaml/__init__.py,sha256=x,1\r\n_yaml.cpython-312.so,,\r\n",
+			site + "protobuf-5.0.dist-info/RECORD":   "google/protobuf/any.py,,\n",
+			site + "my_lib-1.dist-info/RECORD":       "_my_lib.pth,,\n",
+			site + "PyYAML-6.0.dist-info/METADATA":   "Name: PyYAML\nVersion: 6.0\n",
+			site + "protobuf-5.0.dist-info/METADATA": "Name: protobuf\nVersion: 5.0\n",
+			site + "my_lib-1.dist-info/METADATA":     "Name: my_lib\nVersion: 1\n",
+			site + "fork-1.dist-info/METADATA":       "Name: fork\nVersion: 1\n",
+			site + "fork-1.dist-info/top_level.txt":  "six\n",
+			site + "_my_lib.pth":                     filepath.Join(dir, "code") + "\n",
+			"code/acme/core.py":                      "",
 		} {
 			name = filepath.Join(dir, name)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o777), os.WriteFile(name, []byte(text), 0o666)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		plan := python.PackagePlan{Environment: dir, Installed: []python.LocalPackage{
-			{Name: "pyyaml"}, {Name: "protobuf"}, {Name: "my-lib"}, {Name: "fork", Modules: []string{"six"}},
-		}}
 		for module, want := range map[string]string{
 			"yaml": "pyyaml", "_yaml": "pyyaml", "yam": "", "google.protobuf": "protobuf", "google.cloud": "", "acme": "my-lib", "six": "fork",
 		} {
-			if got := packagesWith(plan, module); !slices.Equal(got, strings.Fields(want)) {
+			if got := packagesWith(dir, module); !slices.Equal(got, strings.Fields(want)) {
 				t.Errorf("%s in %s: got %q, want %q", module, site, got, want)
 			}
 		}

@@ -8,77 +8,23 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/python"
-	"rcd/internal/packagelist"
+	"rcd/cmd/rc/internal/venv"
 	"rcd/internal/worktree"
 )
 
-// This file finds what provides a module on this machine. It reads every package's list of files,
-// which is too slow for a submission, so it runs only after a failure.
+// This file finds what provides a module on this machine.
 
-// packagesWith returns the names of the local packages that contain a module.
-func packagesWith(plan python.PackagePlan, module string) (names []string) {
-	name := strings.ReplaceAll(module, ".", "/")
-	infos := distInfos(plan.Environment)
-	for _, p := range plan.Installed {
-		info, found := infos[p.Name]
-		if slices.Contains(p.Modules, module) || (found && installs(info, name)) || (p.Editable && isInProjectDir(p.Dir, name)) {
+// packagesWith returns the names of the packages in a virtual environment that contain a module.
+func packagesWith(environment, module string) (names []string) {
+	if environment == "" {
+		return nil
+	}
+	for _, p := range venv.Read(environment).Packages {
+		if p.Provides(module) {
 			names = append(names, p.Name)
 		}
 	}
 	return names
-}
-
-// distInfos returns the *.dist-info directories of an environment, by package name.
-func distInfos(environment string) map[string]string {
-	infos := map[string]string{}
-	if environment == "" {
-		return infos
-	}
-	sites := []string{filepath.Join(environment, "Lib", "site-packages")}
-	versions, _ := os.ReadDir(filepath.Join(environment, "lib")) // Windows has none
-	for _, version := range versions {
-		sites = append(sites, filepath.Join(environment, "lib", version.Name(), "site-packages"))
-	}
-	for _, site := range sites {
-		entries, _ := os.ReadDir(site) // most of these do not exist
-		for _, e := range entries {
-			if name, _, _ := strings.Cut(e.Name(), "-"); strings.HasSuffix(e.Name(), ".dist-info") {
-				infos[packagelist.Normalize(name)] = filepath.Join(site, e.Name())
-			}
-		}
-	}
-	return infos
-}
-
-// installs reports whether the package with the dist-info directory info provides a module, either
-// as a file or through a .pth file. name is the module's path, without an extension.
-func installs(info, name string) bool {
-	for line := range strings.Lines(readText(filepath.Join(info, "RECORD"))) {
-		file, _, _ := strings.Cut(line, ",")
-		if path.Ext(file) != ".pth" {
-			if rest, found := strings.CutPrefix(file, name); found && strings.IndexAny(rest, "/.") == 0 {
-				return true
-			}
-			continue
-		}
-		for dir := range strings.Lines(readText(filepath.Join(filepath.Dir(info), file))) {
-			if dir = strings.TrimSpace(dir); filepath.IsAbs(dir) && isModule(dir, name) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// isInProjectDir reports whether a project with one of the usual layouts contains a package.
-func isInProjectDir(dir, name string) bool {
-	return dir != "" && (describeFile(filepath.Join(dir, name, "__init__.py")).Exists || isModule(filepath.Join(dir, "src"), name))
-}
-
-// isModule reports whether Python could import name from dir.
-func isModule(dir, name string) bool {
-	return containsPython(filepath.Join(dir, name)) || describeFile(filepath.Join(dir, name+".py")).Exists
 }
 
 func containsPython(dir string) bool {

@@ -236,7 +236,7 @@ func (a packageAdvisor) forModule(module string) string {
 		return problem + "check the version and extras of " + parent + " that " + a.setupName() + " installs"
 	}
 	if a.local.GotLocalPackages && a.plan().Environment != "" {
-		return missing + ", and neither has yours. " + textfmt.Step + "A local pip install of its package is enough for the next rc run"
+		return missing + ". " + textfmt.Steps("Your local environment lacks it too", "A local pip install is enough: the next rc run gets the package")
 	}
 	if name := python.DistributionOf(module); name != "" {
 		return problem + a.declare(textfmt.ShellWord(name))

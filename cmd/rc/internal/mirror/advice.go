@@ -44,8 +44,9 @@ func IsLeft(tree *worktree.Tree, name string) bool {
 
 // EnvironmentAdvice explains why a job lacks a Python environment in the project dir.
 func EnvironmentAdvice(dir, environment string) string {
-	return fmt.Sprintf("%q is a local Python environment, so it is not uploaded; jobs get theirs from setup (see rc init). ", environment) +
-		textfmt.Step + "Send it anyway: " + AppendCommand(dir, "!"+worktree.Pattern(environment+"/"))
+	return fmt.Sprintf("%q is a local Python environment, so it is not uploaded. ", environment) + textfmt.Steps(
+		"Run plain python, and install your packages with setup or --local-packages",
+		"Or send it anyway: "+AppendCommand(dir, "!"+worktree.Pattern(environment+"/")))
 }
 
 // InFetchedDir reports whether a path of the project dir is in a directory such as j-12/ or a-12/.
