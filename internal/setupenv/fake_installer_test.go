@@ -22,7 +22,7 @@ func fakePython(args []string) error {
 	}
 	env := args[3]
 	return errors.Join(os.MkdirAll(filepath.Join(env, fakeSite), 0o755), os.MkdirAll(filepath.Join(env, "bin"), 0o755),
-		os.WriteFile(filepath.Join(env, "bin/python"), nil, 0o755), os.WriteFile(filepath.Join(env, "pyvenv.cfg"), nil, 0o644))
+		os.WriteFile(filepath.Join(env, "bin/python"), nil, 0o644), os.WriteFile(filepath.Join(env, "pyvenv.cfg"), nil, 0o644))
 }
 
 // fakeIndex has the releases, the newest first, with their requirement.

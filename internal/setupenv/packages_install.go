@@ -50,7 +50,7 @@ func classify(output []byte) *uvError {
 		e.problem = problem{"refused by the package index", true}
 	case looksTemporary(output):
 		e.problem, e.ofHost = problem{"the host had a network, disk or memory error", true}, true
-	case has("Failed to build"), has("uild backend"), has("Failed to download and build"):
+	case has("Failed to build"), has("build backend"), has("Build backend"), has("Failed to download and build"):
 		e.reason = "failed to build"
 	case has("No solution found"):
 		e.reason = "unavailable for this host"

@@ -60,11 +60,12 @@ func TestARecipeWithoutLocalPackagesKeepsItsKey(t *testing.T) {
 
 func TestLocalPackagesReplaceThoseOfTheHost(t *testing.T) {
 	h := newPythonHost(t)
-	p := Plan{Text: "# python: 3.11", Project: "p"}
+	p := Plan{Text: "# nothing", Project: "p"}
 	const script = showPackages + `; [ ! -e "$RC_ENV/` + fakeSite + `/zz_rc_image.pth" ] || echo host`
 	h.want(h.command(p, nil, script), "host\n", "built")
 	h.want(h.command(p, withList("install numpy==1\n"), script), "numpy=1 ", "built")
 	h.want(h.command(p, withList("install numpy==2\n"), script), "numpy=2 ", "starting from a clone")
+	p.Text = "# python: 3.11"
 	if version := (&job{Plan: p, local: localPackages{sum: "any"}}).preferredVersion(); version != "3.11" {
 		t.Errorf("the preferred Python is %q", version)
 	}
