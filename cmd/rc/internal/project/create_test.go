@@ -76,7 +76,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		"pylock of a package": {names: "pylock.toml", pyproject: project + groups, want: "uv pip install -r pylock.toml\nuv pip install --group train\nuv pip install -e . --no-deps"},
 		"pylock lists it":     {lock: "[[packages]]\ndirectory = {path = '.'}", pyproject: project + extras, want: "uv pip install -r pylock.toml\nuv pip install -r pyproject.toml --extra train", note: "editable"},
 		"pylock with parts":   {names: "a.py b.py", lock: pdmLock, pyproject: project + extras, want: "uv pip install -r pylock.toml --extra train --group default --group gpu"},
-		"groups":              {pyproject: project + groups, want: "uv pip install -e .\nuv pip install --group train", note: "groups that are not installed: viz\n"},
+		"groups":              {pyproject: project + groups, want: "uv pip install -e .\nuv pip install --group train", note: "groups that setup does not install: viz\n"},
 		"groups with uv":      {names: "uv.lock", pyproject: project + groups, want: "uv sync --group train"},
 		"default groups":      {names: "uv.lock", pyproject: project + groups + "[tool.uv]\ndefault-groups = ['train']", want: "uv sync"},
 		"Poetry's groups":     {names: "poetry.lock", pyproject: poetry + "[tool.poetry.group.train]\noptional = true", want: "uvx poetry install --with train"},

@@ -102,7 +102,7 @@ func (p *proposal) noteOthers(what string, all, chosen []string) {
 		others = append(others[:maxNamed], "and more")
 	}
 	if len(others) > 0 {
-		p.notes = append(p.notes, what+" that are not installed: "+strings.Join(others, ", "))
+		p.notes = append(p.notes, what+" that setup does not install: "+strings.Join(others, ", "))
 	}
 }
 
