@@ -228,7 +228,7 @@ func (v *runCmd) Run(a *app) error {
 	if err := v.readEach(a, env); err != nil {
 		return err
 	}
-	if err := v.checkSetup(a); err != nil {
+	if err := v.checkSetup(); err != nil {
 		return err
 	}
 	v.warnOfSbatch(a)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/model"
 	"rcd/wire"
@@ -21,10 +20,7 @@ type setupFlags struct {
 
 // checkSetup refuses a set-up that the submit would refuse, so that no upload precedes the error, and
 // --explain has it too. The values of the array must have been read.
-func (v *runCmd) checkSetup(a *app) error {
-	if v.Setup != "" && !a.given("local-packages") && job.PackagesOfThisJob(a.conf.Token, v.Sync) != nil {
-		v.LocalPackages = true
-	}
+func (v *runCmd) checkSetup() error {
 	switch v.Setup = model.CleanSetup(v.Setup); {
 	case v.LocalPackages && v.Sync == "":
 		return &failure.Usage{Text: "--local-packages requires a copy of your files; run rc init, or add --sync DIR"}

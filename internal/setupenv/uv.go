@@ -57,7 +57,11 @@ func (w *builder) provideUV() error {
 
 // pipSettings returns the options of pip install from its files and variables, by names such as index-url.
 func pipSettings() map[string]string {
-	files := []string{"/etc/xdg/pip/pip.conf", "/etc/pip.conf"}
+	var files []string
+	for _, dir := range filepath.SplitList(cmp.Or(os.Getenv("XDG_CONFIG_DIRS"), "/etc/xdg")) {
+		files = append(files, dir+"/pip/pip.conf")
+	}
+	files = append(files, "/etc/pip.conf")
 	switch own := os.Getenv("PIP_CONFIG_FILE"); {
 	case own == os.DevNull:
 		files = nil

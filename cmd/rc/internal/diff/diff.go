@@ -219,7 +219,7 @@ func (c *comparison) local(ctx context.Context) (*subject, error) {
 	options := pack.Options{
 		IndexDir: pack.UserIndexDir(),
 		List: func(ctx context.Context, dir string) (*worktree.Tree, error) {
-			tree, _, err := c.cluster.ListWithPackages(dir, submitted, localPackages, func() (*worktree.Tree, error) {
+			tree, _, err := job.ListWithPackages(dir, submitted, localPackages, func() (*worktree.Tree, error) {
 				return worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(old.Volumes))
 			})
 			return tree, err

@@ -16,7 +16,6 @@ import (
 	"rcd/cmd/rc/internal/python"
 	"rcd/cmd/rc/internal/realpath"
 	"rcd/internal/bundle/resultfs"
-	"rcd/internal/jobtoken"
 	"rcd/internal/packagelist"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -40,7 +39,7 @@ func SetupForPackages(setup, image string) string {
 // ListWithPackages calls list for the files in dir, reads the local environment meanwhile, and adds
 // its packages to the tree if enabled is set. It uses the setup, image, working directory, variables
 // and secrets of o.
-func (c Cluster) ListWithPackages(dir string, o client.SubmitOptions, enabled bool, list func() (*worktree.Tree, error)) (*worktree.Tree, python.PackagePlan, error) {
+func ListWithPackages(dir string, o client.SubmitOptions, enabled bool, list func() (*worktree.Tree, error)) (*worktree.Tree, python.PackagePlan, error) {
 	listed := sync.OnceValues(list)
 	go func() { _, _ = listed() }() // the last call waits for it
 	top := realpath.Of(dir)
@@ -58,7 +57,7 @@ func (c Cluster) ListWithPackages(dir string, o client.SubmitOptions, enabled bo
 		return err == nil && tree.HasSource(name)
 	}
 	var plan python.PackagePlan
-	if own := PackagesOfThisJob(c.Config.Token, top); own == nil {
+	if own := packagesOfThisJob(top); own == nil {
 		plan = python.PlanPackages(s)
 	} else if enabled {
 		plan.List = own
@@ -86,10 +85,10 @@ func projectDir(top, workDir string) string {
 	return top
 }
 
-// PackagesOfThisJob returns the list in dir if rc runs inside a job, which passes it on to the jobs
+// packagesOfThisJob returns the list in dir if rc runs inside a job, which passes it on to the jobs
 // that it submits. Otherwise, or without a valid list, it returns nil.
-func PackagesOfThisJob(token, dir string) packagelist.List {
-	if _, inJob := jobtoken.Parse(token); !inJob || dir == "" {
+func packagesOfThisJob(dir string) packagelist.List {
+	if os.Getenv("RC_JOB_ID") == "" {
 		return nil
 	}
 	text, _ := os.ReadFile(filepath.Join(dir, packagelist.FileName))
@@ -102,7 +101,7 @@ func (r *Tracker) listWithPackages(o client.SubmitOptions, list func() (*worktre
 	if a := r.again; a != nil {
 		o.Image, o.Env, o.Secrets = a.image, a.env, a.secrets
 	}
-	tree, r.packages, err = r.ListWithPackages(r.Files, o, r.LocalPackages, list)
+	tree, r.packages, err = ListWithPackages(r.Files, o, r.LocalPackages, list)
 	return tree, err
 }
 

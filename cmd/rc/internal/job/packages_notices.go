@@ -70,7 +70,8 @@ func packageNotes(plan python.PackagePlan, project string) (notes []PackageNote)
 	}
 	var left []string
 	for _, p := range plan.LeftOut {
-		if !p.Declared && len(left) < maxNamed {
+		inWarnings := slices.ContainsFunc(plan.Installed, func(local python.LocalPackage) bool { return local.Name == p.Name && local.Editable })
+		if !p.Declared && !inWarnings && len(left) < maxNamed {
 			left = append(left, inSteps(p.Name+" "+p.Reason))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/volumeentry"
+	"rcd/internal/packagelist"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -79,7 +80,7 @@ func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) 
 		list.Notes = append(list.Notes, textfmt.Message(note))
 	}
 	for _, e := range tree.Entries {
-		if !e.Mode.IsDir() {
+		if !e.Mode.IsDir() && e.Path != packagelist.FileName {
 			list.Files = append(list.Files, describe.ListedFile{Path: e.Path, Bytes: e.Size, Target: e.Target})
 		}
 	}

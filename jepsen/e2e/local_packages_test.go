@@ -1,0 +1,137 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"rcd/internal/packagelist"
+	"rcd/internal/testing/frameworks"
+)
+
+// localProject returns a git repository with the key local-packages and a real virtual environment,
+// and a function that runs a script in it, in which pip installs into that environment. The host's
+// index has greeting 1.0 and 2.0, through a pip.conf that rc does not see locally, and
+// the wheels in more.
+func (c *Cluster) localProject(t *testing.T, more ...string) (d *desk, sh func(script string) string) {
+	flags := c.pipFlags(t)
+	wheels := strings.TrimPrefix(flags[len(flags)-1], "PIP_FIND_LINKS=")
+	host := &desk{t: t, dir: c.SharedDir()}
+	host.write("pip/pip.conf", "[global]\nno-index = true\nfind-links = "+wheels+"\n")
+
+	d = c.desk(t)
+	// UV_OFFLINE keeps uv away from the public index even if rc fails to pass pip's settings on.
+	d.write(".rc.yaml", "defaults:\n  sync: .\n  mirror: true\n  local-packages: true\n  env: {PATH: '/usr/bin:/bin', UV_OFFLINE: 1, XDG_CONFIG_DIRS: "+host.dir+"}\n"+
+		"profiles:\n  listed: {setup: pip install -r requirements.txt}\n")
+	d.write(".gitignore", ".venv\n*.egg-info\n__pycache__\n")
+	d.write("requirements.txt", "greeting\n")
+	d.write("train.py", printGreeting)
+	sh = func(script string) string {
+		t.Helper()
+		cmd := exec.Command("sh", "-ec", `pip() { .venv/bin/python "$(echo "$PIP_FIND_LINKS"/pip-*.whl)/pip" -q "$@"; }; `+script)
+		cmd.Dir, cmd.Env = d.dir, append(c.Env(""), "PIP_NO_INDEX=1", "PIP_FIND_LINKS="+wheels)
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	sh(debianPython + " -m venv --without-pip .venv; pip install greeting==1.0")
+	for _, wheel := range more {
+		sh("cp " + wheel + " " + wheels)
+	}
+	sh("git init -q; git add .; git -c user.name=ann -c user.email=ann@example.org commit -qm first")
+	return d, sh
+}
+
+// uvWheel returns the path of uv's wheel, which hosts need to install local packages.
+func uvWheel(t *testing.T) string {
+	found, err := filepath.Glob(filepath.Join(filepath.Dir(frameworks.Dir(t)), "index", "uv-*.whl"))
+	if len(found) != 1 {
+		t.Fatalf("the wheels of uv are %q, want one; error %v", found, err)
+	}
+	return found[0]
+}
+
+func TestTheFirstJobHasAnUnlistedLocalPackage(t *testing.T) {
+	uv := uvWheel(t)
+	d, _ := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t, uv)
+	d.prints("1.0", "greeting", "run", "-n", "--", "python", "train.py")
+}
+
+func TestTheListOfPackagesNeverReachesTheCheckout(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	sh := func(script string) string {
+		t.Helper()
+		cmd, stdout, stderr := c.shell(t, d.dir, "", script)
+		if err := cmd.Run(); err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, stderr)
+		}
+		return strings.TrimSpace(stdout.String())
+	}
+	d.write(".gitignore", ".venv\n")
+	d.write("train.py", "")
+	d.write(".venv/pyvenv.cfg", "version = 3.12.1\n")
+	d.write(".venv/lib/python3.12/site-packages/six-1.16.0.dist-info/METADATA", "Name: six\nVersion: 1.16.0\n")
+	sh("git init -q; git add .; git -c user.name=ann -c user.email=ann@example.org commit -qm first")
+	// The job's git status is empty, and touching the list does not make it a result.
+	d.prints("install six==1.16.0", "", "run", "-n", "--mirror", "--local-packages", "--env", c.withoutPython(t), "--", "sh", "-ec",
+		"PATH=/usr/bin:/bin; git status --short; tail -1 "+packagelist.FileName+"; touch "+packagelist.FileName+" result")
+	if about := d.rc(0, "", "describe", "j-1"); !strings.Contains(about, "(not modified)") {
+		t.Errorf("the commit counts as modified:\n%s", about)
+	}
+	if files := d.rc(0, "", "files", "j-1"); !strings.Contains(files, "result") || strings.Contains(files, packagelist.FileName) {
+		t.Errorf("the results are:\n%s", files)
+	}
+	d.rc(0, "", "fetch", "j-1")
+	for _, source := range []string{"j-1:.", "j-1:@sync"} {
+		copied := filepath.Join(t.TempDir(), "copy")
+		d.rc(0, "", "cp", "--outside-links", source, copied)
+		if names := sh("ls -A " + copied); !strings.Contains(names, "train.py") || strings.Contains(names, packagelist.FileName) {
+			t.Errorf("rc cp %s created:\n%s", source, names)
+		}
+	}
+	if status := sh("git status --short"); status != "?? result" {
+		t.Errorf("git status of the checkout:\n%s", status)
+	}
+}
+
+func TestAnUnpinnedRequirementGetsItsLocalVersionOrFork(t *testing.T) {
+	uv := uvWheel(t)
+	d, sh := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t, uv)
+	train := []string{"run", "-n", "--profile", "listed", "--", "python", "train.py"}
+	d.prints("1.0", "", train...)
+
+	d.write("third_party/greeting/setup.py", "from setuptools import *\nsetup(name='greeting', version='1.5', py_modules=['greeting'])")
+	d.write("third_party/greeting/pyproject.toml", pyproject(`"setuptools", "wheel"`, "setuptools.build_meta", ""))
+	d.write("third_party/greeting/greeting.py", "VERSION = 'fork'")
+	sh("pip install -e third_party/greeting")
+	d.prints("1.0", "", "again", "j-1")
+	d.prints("fork", "", "again", "j-1", "--mirror")
+
+	// A colleague's checkout has no environment, and gets only the setup.
+	if err := os.RemoveAll(filepath.Join(d.dir, ".venv")); err != nil {
+		t.Fatal(err)
+	}
+	d.prints("2.0", "", train...)
+}
+
+func TestAnOldHostRunsOnlyTheSetupAfterAWarning(t *testing.T) {
+	withCommits(t, func(t *testing.T, old Binaries) {
+		d, _ := Start(t, Binaries{RC: bin.RC, RCD: old.RCD}, Options{Controllers: 1, Devices: 1, Slots: 1}).localProject(t)
+		const warning = "too old to install local packages"
+		for _, place := range []string{"--gpus=1", "--gpus=0", "--device=box:gpu0"} {
+			d.prints("2.0", warning, "run", "-n", place, "--profile", "listed", "--", "python", "train.py")
+		}
+		d.prints("2.0", warning, "again", "j-1")
+		d.rc(0, warning, "run", "--each", "seed=0-1", "--", "touch", packagelist.FileName, "result{seed}")
+		d.rc(0, "", "run", "-n", "--", "touch", packagelist.FileName, "result")
+		if _, err := os.Stat(filepath.Join(d.dir, packagelist.FileName)); err == nil {
+			t.Error("the fetch has written the list into the checkout")
+		}
+	}, lastOfLevel9)
+}
