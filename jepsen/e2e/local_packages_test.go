@@ -95,6 +95,10 @@ func TestTheListOfPackagesNeverReachesTheCheckout(t *testing.T) {
 			t.Errorf("rc cp %s created:\n%s", source, names)
 		}
 	}
+	// The MCP tools send the same list.
+	path := c.withoutPython(t)
+	startAgentWith(t, c.Env(AdminToken)).must("succeeded", "run",
+		`{"command":"[[ $(cat %s) = *six==1.16.0 ]]","sync":%q,"local_packages":true,"env":{"PATH":%q},"max_runtime":"1h"}`, packagelist.FileName, d.dir, strings.TrimPrefix(path, "PATH="))
 	if status := sh("git status --short"); status != "?? result" {
 		t.Errorf("git status of the checkout:\n%s", status)
 	}
