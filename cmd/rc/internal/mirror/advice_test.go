@@ -65,6 +65,15 @@ func TestADatasetThatIsIgnoredFileByFileIsSentWhole(t *testing.T) {
 	}
 }
 
+func TestPythonsByproductsAreNotOfferedForUpload(t *testing.T) {
+	p := newSandbox(t)
+	p.sh("put src/a.py; put src/net.egg-info/PKG-INFO; put .pytest_cache/v/a")
+	p.sh(`printf "*.egg-info\n.pytest_cache\n" > .gitignore`)
+	if left := LeftBehind(p.list()); len(left) > 0 {
+		t.Errorf("got %+v, want nothing", left)
+	}
+}
+
 func TestNoSharedLineIncludesASecretOrAnEnvironment(t *testing.T) {
 	p := newSandbox(t)
 	p.sh("put .gitignore 'conf/*'; put conf/.env; put conf/a; put conf/b; put tool/v/pyvenv.cfg; put tool/.gitignore '?.*'; put tool/a.x; put tool/b.y")

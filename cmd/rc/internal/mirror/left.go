@@ -25,11 +25,12 @@ type Left struct {
 	Line  string `json:"line"`           // the .rcignore line that includes the path, and others like it
 }
 
-// LeftBehind returns a tree's ignored paths, largest first. It omits volumes, Python bytecode, and
-// environments, which work only on the machine that built them.
+// LeftBehind returns a tree's ignored paths, largest first. It omits volumes, Python's byproducts,
+// and environments, which work only on the machine that built them.
 func LeftBehind(tree *worktree.Tree) (all []Left) {
 	for _, name := range tree.Left {
-		if path.Base(name) == "__pycache__" || worktree.EnvironmentOf(tree.Dir, name) != "" || onlyVolumes(tree, name) {
+		isByproduct := path.Base(name) == "__pycache__" || path.Base(name) == ".pytest_cache" || path.Ext(name) == ".egg-info"
+		if isByproduct || worktree.EnvironmentOf(tree.Dir, name) != "" || onlyVolumes(tree, name) {
 			continue
 		}
 		all = append(all, measure(tree, name))
