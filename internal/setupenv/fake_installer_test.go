@@ -26,7 +26,10 @@ func fakePython(args []string) error {
 }
 
 // fakeIndex has the releases, the newest first, with their requirement.
-var fakeIndex = [][3]string{{"numpy", "2"}, {"numpy", "1"}, {"six", "2"}, {"six", "1"}, {"dateutil", "1", "six"}}
+var fakeIndex = [][3]string{{"numpy", "2"}, {"numpy", "1"}, {"six", "2"}, {"six", "1"}, {"dateutil", "1", "six"}, {fakeSource, "1"}}
+
+// fakeSource is the only package without a wheel.
+const fakeSource = "progressbar"
 
 // fakeInstaller installs everything or nothing, like uv. Each package is a file in $RC_ENV/has with
 // its version. $FAKE_ERROR makes it fail when it runs as uv.
@@ -60,6 +63,9 @@ func fakeInstaller(args []string) error {
 				return errors.New("error: Failed to build " + value)
 			}
 			chosen[filepath.Base(dir)] = "fork"
+			if text, _ := os.ReadFile(dir + "/requirements.txt"); !slices.Contains(args, "--no-deps") {
+				wanted = append(wanted, strings.Fields(string(text))...)
+			}
 		}
 	}
 	for i := 0; i < len(wanted); i++ {
@@ -69,7 +75,7 @@ func fakeInstaller(args []string) error {
 			continue
 		}
 		at := slices.IndexFunc(fakeIndex, func(r [3]string) bool { return r[0] == name && strings.HasPrefix(r[1], version) })
-		if at < 0 {
+		if at < 0 || (name == fakeSource && slices.Contains(args, "--only-binary")) {
 			return errors.New("error: No solution found for " + name)
 		}
 		chosen[name] = fakeIndex[at][1]

@@ -127,10 +127,37 @@ func (in *installer) install() error {
 	if err := in.installTopLevel(); err != nil {
 		return err
 	}
+	return in.installEditables()
+}
+
+// installEditables installs each project, if necessary without its dependencies.
+func (in *installer) installEditables() error {
+	lacksDependencies := false
 	for _, p := range in.local.withRole(packagelist.Editable) {
 		e := "--editable=" + in.urlOf(p)
 		const shared = "--no-build-isolation" // for a setup.py that imports torch
 		if err := in.installOne(p, []string{e}, []string{e, "--no-deps"}, []string{e, shared}, []string{e, shared, "--no-deps"}); err != nil {
+			return err
+		}
+		_, failed := in.failed[p.Name]
+		lacksDependencies = lacksDependencies || failed
+	}
+	if !lacksDependencies {
+		return nil
+	}
+	return in.buildDependencies()
+}
+
+// buildDependencies installs the missing dependencies that have no wheel. Some may be for another
+// platform, so only a failure of the host is an error.
+func (in *installer) buildDependencies() error {
+	installed := installedIn(in.env)
+	for _, p := range in.local.withRole(packagelist.Dependency) {
+		if _, present := installed[p.Name]; present {
+			continue
+		}
+		err := in.pipInstall(io.Discard, nil, p.Pin(), "--no-deps")
+		if e, failed := errors.AsType[*uvError](err); err != nil && (!failed || e.ofHost) {
 			return err
 		}
 	}

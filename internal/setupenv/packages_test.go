@@ -97,6 +97,20 @@ func TestEveryJobLearnsHowItsPackagesDiffer(t *testing.T) {
 	}
 }
 
+func TestAnEditableProjectWithABrokenRequirementKeepsTheOthers(t *testing.T) {
+	h := newPythonHost(t)
+	files := withList("constrain mlx==1\nconstrain numpy==1\nconstrain progressbar==1\n"+forkOfSix).
+		with("lib/six/requirements.txt", "mlx numpy progressbar")
+	h.want(h.command(Plan{Text: "true"}, files, showPackages), "numpy=1 progressbar=1 six=fork ", "built")
+}
+
+func TestLosingTheListIsNotBlamedOnTheHostsPython(t *testing.T) {
+	h := newPythonHost(t)
+	p := Plan{Text: "# python: 3.11"}
+	h.want(h.command(p, withList("install numpy==1\n"), showPackages), "numpy=1 ", "built")
+	h.want(h.command(p, nil, "true"), "", "the local packages changed")
+}
+
 func TestATemporaryFailureIsNotCached(t *testing.T) {
 	for _, text := range []string{
 		"No solution found when resolving\ncause: Failed to fetch: http://index/simple/numpy/",

@@ -165,12 +165,12 @@ func (j *job) why() (reason, advice string) {
 	switch last := all[at]; {
 	case last.Image != j.want.Image:
 		return "the image changed", ""
+	case last.Packages != j.want.Packages: // before Python, which a setup without commands selects only for them
+		return "the local packages changed", ""
 	case last.Python != j.want.Python:
 		return "the host's Python changed", ""
 	case last.GPU != j.want.GPU:
 		return "the GPU architecture is " + cmp.Or(j.want.GPU, "none") + ", previously " + cmp.Or(last.GPU, "none"), ""
-	case last.Packages != j.want.Packages:
-		return "the local packages changed", ""
 	default:
 		both := maps.Clone(j.want.Variables)
 		maps.Copy(both, last.Variables)
