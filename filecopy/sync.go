@@ -2,6 +2,7 @@ package filecopy
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -24,6 +25,9 @@ func (s *source) walkWorktree(ctx context.Context, working func() error) error {
 	s.ignored = int(tree.Ignored)
 	for _, line := range tree.Notes {
 		s.note(line)
+	}
+	for _, dir := range tree.Environments {
+		s.note(fmt.Sprintf("skipped %q: a Python environment; to copy it, include it in .rcignore", dir))
 	}
 	for _, unread := range tree.Unread {
 		_ = s.skip(unread.Path, unread.Err) // it only counts and reports

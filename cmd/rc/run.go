@@ -240,7 +240,8 @@ func (v *runCmd) Run(a *app) error {
 	}
 	a.follow(func() *wire.Job { return r.Job })
 	a.fetches, r.Mirror = v.Fetch, v.Mirror
-	r.MirrorHome, r.LocalPackages = v.MirrorHome, v.LocalPackages
+	r.MirrorHome = v.MirrorHome
+	r.LocalPackages, r.DeclinesPackages = v.LocalPackages, v.declinesPackages
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	r.Volumes, r.VolumeSources = v.volumes, v.sources
 	if v.project != nil {

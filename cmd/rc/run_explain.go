@@ -30,7 +30,7 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	}
 	if all.Sync, err = r.ListFiles(client.SubmitOptions{
 		From: v.From, DeviceID: v.Device, Selector: v.Select, Count: int(v.Count),
-		Setup: v.Setup, Image: v.Image, Cwd: v.Cwd, Env: env, Secrets: v.Secret,
+		Setup: v.Setup, Image: v.Image, Cwd: v.Cwd, Env: env, Secrets: v.Secret, Command: v.Command,
 	}); err != nil {
 		return err
 	}

@@ -26,6 +26,8 @@ type projectFlags struct {
 	volumes model.Volumes       // set by useProject
 	sources volumeentry.Sources // of volumes
 	project *project.Report     // set by useProject; nil if no file applies
+	// declinesPackages is true if a flag or the file has turned local-packages off.
+	declinesPackages bool
 	// defaultImage: only the defaults of the file can name a program. A bare rc run must not start what a
 	// repository chooses.
 	defaultImage bool
@@ -54,8 +56,10 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	ordinaryRun := a.outcome == nil && !v.Explain && v.service == nil
 	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && ordinaryRun
 	v.volumes, v.sources = r.Volumes, r.VolumeSources
+	v.declinesPackages = r.Declines("local-packages")
 	if report == nil {
 		v.Sync, v.Fetch, v.Mirror = r.Sync, r.Fetch, r.Mirror
+		v.Setup = r.Setup // --local-packages may have supplied one
 		return env, err
 	}
 	a.routine.quiet = r.Mirror || r.Interactive

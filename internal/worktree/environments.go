@@ -1,9 +1,11 @@
 package worktree
 
 import (
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 )
 
 // This file leaves untracked Python environments out of a tree. They are large, and usually work
@@ -11,6 +13,13 @@ import (
 
 // environmentMarks are the entries at the top of a virtual environment and of a conda prefix.
 var environmentMarks = [...]string{"pyvenv.cfg", "conda-meta"}
+
+// virtualEnvironmentEntries are the names that venv, uv and common packages create at the top of a
+// virtual environment.
+var virtualEnvironmentEntries = []string{
+	"pyvenv.cfg", "bin", "lib", "lib64", "include", "share", "etc", "man", "Scripts", "Lib", "Library", "Include",
+	"CACHEDIR.TAG", "pip.conf", "pip.ini", "pip-selfcheck.json", "LICENSE", "LICENSE.txt", "README.md",
+}
 
 // EnvironmentOf returns the virtual or conda environment below root that is or contains name, or
 // "". Both paths are relative to root.
@@ -25,20 +34,31 @@ func EnvironmentOf(root, name string) string {
 	return ""
 }
 
-// environmentMark returns the mark that makes dir an environment to leave out, or "". has reports
-// whether dir contains a name, so that no directory costs an additional system call.
-func (w *walker) environmentMark(dir *child, s scope, has func(name string) bool) string {
+// environmentMark returns the entry that makes dir an environment to leave out, or "".
+func (w *walker) environmentMark(dir *child, s scope, entries []fs.DirEntry) string {
 	decidedByRule := dir.verdict != unmatched || s.fallback != unmatched
 	madeByJob := w.outputs[w.relative(dir.Path)]
 	if dir.tracked || decidedByRule || madeByJob {
 		return ""
 	}
 	for _, mark := range environmentMarks {
-		if has(mark) && !s.git.tracks(join(dir.Path, mark)) { // dir may be a nested repository
-			return mark
+		found := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == mark })
+		if !found || s.git.tracks(join(dir.Path, mark)) { // dir may be a nested repository
+			continue
 		}
+		// Unlike conda, "python -m venv src" accepts a directory that contains the user's code.
+		if mark == "pyvenv.cfg" && path.Base(dir.Path) != ".venv" && slices.ContainsFunc(entries, mayBeUsers) {
+			continue
+		}
+		return mark
 	}
 	return ""
+}
+
+// mayBeUsers reports whether an entry at the top of a virtual environment may belong to the user.
+func mayBeUsers(e fs.DirEntry) bool {
+	isHidden := e.Name()[0] == '.' && e.Name() != gitDir
+	return !isHidden && !slices.Contains(virtualEnvironmentEntries, e.Name())
 }
 
 // recordEnvironment adds dir to Tree.Environments, unless ignore rules exclude its contents anyway,

@@ -27,8 +27,8 @@ func (t *Tree) AddPackages(list packagelist.List) {
 	t.Bytes += stamp.Size
 }
 
-// HasSource reports whether the tree has a file or link at or below a path, other than those that
-// only --mirror sends.
+// HasSource reports whether the tree has a file or link at or below a path. The outputs of earlier
+// jobs, which --mirror adds, do not count.
 func (t *Tree) HasSource(name string) bool {
 	at, prefix := 0, ""
 	if name != "." {

@@ -249,7 +249,7 @@ func (w *walker) visit(at string, s scope, self *child) ([]child, error) {
 		w.mu.Unlock()
 	}
 	if !isRoot {
-		if mark := w.environmentMark(self, s, has); mark != "" {
+		if mark := w.environmentMark(self, s, found); mark != "" {
 			w.recordEnvironment(at, mark, s)
 			self.selected, s.fallback = false, removed
 			if !s.rcignore.leadsInto(at) {

@@ -23,6 +23,8 @@ type Facts struct {
 	OnThisMachine bool
 	// GotLocalPackages means that the job was sent the packages of the local Python environment.
 	GotLocalPackages bool
+	// DeclinedLocalPackages means that the user turned those packages off explicitly.
+	DeclinedLocalPackages bool
 
 	Files     map[string]File
 	Ignored   map[string]bool   // whether the project's ignore rules exclude a path

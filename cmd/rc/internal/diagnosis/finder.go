@@ -86,6 +86,7 @@ func (c Finder) read(ctx context.Context, j *wire.Job) *report {
 		return r
 	}
 	r.facts.GotLocalPackages = job.GotLocalPackages(j)
+	r.facts.DeclinedLocalPackages = job.DeclinedLocalPackages(j)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if j.Hosts > 1 {
@@ -153,7 +154,7 @@ func (c Finder) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
 	return rank
 }
 
-// hint adds the local facts to a report, and returns any hint but one to use another GPU.
+// hint adds the local facts to a report, and returns its hint. cardAdvice handles unsuitable GPUs.
 func (c Finder) hint(ctx context.Context, r *report) string {
 	if hint := withOldPackages("", r); hint != "" {
 		return hint

@@ -26,7 +26,8 @@ func mayHaveOldPackages(f Facts) bool {
 	return findCardError(lines).noKernel || slices.ContainsFunc(lines, unknownArchitecture.MatchString)
 }
 
-// withOldPackages extends the hint about a job's GPU, which may be empty, if mayHaveOldPackages.
+// withOldPackages adds advice about the local PyTorch to a hint, which may be empty. It returns the
+// hint unchanged unless mayHaveOldPackages is true.
 func withOldPackages(hint string, r *report) string {
 	if !mayHaveOldPackages(r.facts) {
 		return hint

@@ -48,11 +48,13 @@ func searchedDir(word string) string {
 	return strings.TrimRight(word, ".,")
 }
 
-// environmentOf is worktree.EnvironmentOf without I/O.
+// environmentOf is like worktree.EnvironmentOf, but uses the facts instead of the disk. It skips a
+// directory that also contains the user's code.
 func (q *inquiry) environmentOf(name string) string {
 	for ; name != "."; name = path.Dir(name) {
 		dir := filepath.Join(q.Root, name)
-		if q.file(filepath.Join(dir, "pyvenv.cfg")).Exists || q.file(filepath.Join(dir, "conda-meta")).Exists {
+		isVirtual := q.file(filepath.Join(dir, "pyvenv.cfg")).Exists && !q.hasPython(dir)
+		if isVirtual || q.file(filepath.Join(dir, "conda-meta")).Exists {
 			return name
 		}
 	}

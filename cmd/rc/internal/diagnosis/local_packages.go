@@ -59,16 +59,16 @@ func (a packageAdvisor) leftOut(name string) string {
 // undeclared returns the local top-level packages that the setup lacks and can install by name.
 func (a packageAdvisor) undeclared() (names []string) {
 	for _, p := range a.plan().Undeclared {
-		if a.leftOut(p.Name) == "" {
-			names = append(names, p.Name)
-		}
+		names = append(names, p.Name)
 	}
 	return names
 }
 
-// keyStep returns the step that turns on local-packages, or "" if that would change nothing.
+// keyStep returns the step that turns on local-packages, or "" if that would change nothing or the
+// user has turned it off.
 func (a packageAdvisor) keyStep() string {
-	if plan := a.plan(); plan.Environment == "" || plan.CompareOnly != "" || a.local.GotLocalPackages {
+	isDecided := a.local.GotLocalPackages || a.local.DeclinedLocalPackages
+	if plan := a.plan(); plan.Environment == "" || plan.CompareOnly != "" || isDecided {
 		return ""
 	}
 	if a.setupName() == "--setup" {
@@ -77,13 +77,15 @@ func (a packageAdvisor) keyStep() string {
 	return "Use your local packages: add local-packages: true to defaults in .rc.yaml"
 }
 
-// ways appends the steps that solve a problem: keyStep if it applies, and then step.
-func (a packageAdvisor) ways(problem, step string) string {
+// withSteps returns a problem and its solutions: keyStep if it applies, and then step.
+func (a packageAdvisor) withSteps(problem, step string) string {
 	if key := a.keyStep(); key != "" {
 		return problem + ". " + textfmt.Steps(key, "Or "+step)
 	}
-	return problem + ". " + textfmt.Step + strings.ToUpper(step[:1]) + step[1:]
+	return problem + ". " + textfmt.Step + capitalized(step)
 }
+
+func capitalized(step string) string { return strings.ToUpper(step[:1]) + step[1:] }
 
 // forIndexPackage returns the advice for a missing module whose local package is from an index.
 func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) string {
@@ -99,15 +101,21 @@ func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) s
 	if len(names) > 1 {
 		problem += fmt.Sprintf(", and lacks %d local packages", len(names))
 	}
-	return a.ways(problem, a.declare(strings.Join(names, " ")))
+	advice := a.withSteps(problem, a.declare(strings.Join(names, " ")))
+	if a.plan().OtherIndex {
+		advice += textfmt.Steps(python.PrivateIndexAdvice)
+	}
+	return advice
 }
 
-// forLeftOut explains why rc does not install a package. It suggests no command, because an
-// installer could fetch a private dependency's name from the index.
+// forLeftOut explains why rc does not install a package. It suggests no command that would ask the
+// index for a dependency, which may be private.
 func (a packageAdvisor) forLeftOut(problem string, p python.LocalPackage) string {
-	return problem + ". " + textfmt.Steps(
-		"Your local "+p.Name+" "+a.leftOut(p.Name),
-		"Install it and its dependencies from their sources in "+a.setupName())
+	cause := problem + ". " + textfmt.Steps("Your local "+p.Name+" "+a.leftOut(p.Name))
+	if p.Editable {
+		return cause + textfmt.Steps(capitalized(a.installDirectory(p.Dir))+" --no-deps", python.DependenciesAdvice)
+	}
+	return cause + textfmt.Steps("Install it and its dependencies from their sources in "+a.setupName())
 }
 
 // forLibrary returns the advice for a missing module whose local package is from a path, URL or
@@ -128,13 +136,13 @@ func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) string
 	switch {
 	case p.Path == "":
 		line := "!" + worktree.Pattern(filepath.ToSlash(inProject)+"/")
-		return problem + ", whose directory is ignored. " + textfmt.Steps("Add this line to .rcignore: "+line, "Then "+install)
+		return problem + ". " + textfmt.Steps("Its directory is ignored; add this line to .rcignore: "+line, "Then "+install)
 	case p.Editable && a.leftOut(p.Name) != "":
 		return a.forLeftOut(problem, p)
 	case p.Editable:
-		return a.ways(problem, install)
+		return a.withSteps(problem, install)
 	}
-	return problem + "; it is your own package, so " + install
+	return problem + ". " + textfmt.Steps("It is your own package", capitalized(install))
 }
 
 // installDirectory returns the step that makes the setup install a directory of the project.
@@ -147,7 +155,7 @@ func (a packageAdvisor) installDirectory(dir string) string {
 	return a.addToSetup("-e " + textfmt.ShellWord(relative))
 }
 
-// forDirectory returns the advice for a module that a subdirectory of the project may provide, or "".
+// forDirectory returns the steps for a module that a subdirectory of the project may provide, or "".
 func (a packageAdvisor) forDirectory(module string) string {
 	importDir := ""
 	for _, name := range a.module(module).Paths {
@@ -160,7 +168,7 @@ func (a packageAdvisor) forDirectory(module string) string {
 		for _, dir := range candidates {
 			isInstallable := a.local.file(filepath.Join(dir, "pyproject.toml")).Exists || a.local.file(filepath.Join(dir, "setup.py")).Exists
 			if isInstallable && dir != a.dir {
-				return "it is part of your project, so " + a.installDirectory(dir)
+				return textfmt.Steps("It is part of your project", capitalized(a.installDirectory(dir)))
 			}
 		}
 		if importDir == "" && path.Ext(name) != ".py" { // a file such as tools/wandb.py often wraps the package
@@ -171,7 +179,9 @@ func (a packageAdvisor) forDirectory(module string) string {
 		return ""
 	}
 	parent, _ := filepath.Rel(a.dir, filepath.Join(a.top, path.Dir(importDir))) // both are absolute
-	return fmt.Sprintf("if it is %q, add --env PYTHONPATH=%s; if it is a published package, %s", importDir, a.pathTo(parent), a.declare(module))
+	return textfmt.Steps(
+		fmt.Sprintf("If it is %q, add --env PYTHONPATH=%s", importDir, a.pathTo(parent)),
+		"If it is a published package, "+a.declare(module))
 }
 
 var (
@@ -207,26 +217,13 @@ func (a packageAdvisor) forChangedPackage(output string) string {
 // Otherwise it returns "".
 func (a packageAdvisor) forOtherVersion(module string) string {
 	p, found := a.provider(module)
-	if !found || a.keyStep() == "" || a.leftOut(p.Name) != "" || a.pins(p.Name) {
+	if !found || a.keyStep() == "" || a.leftOut(p.Name) != "" || p.Pinned {
 		return ""
 	}
 	problem := "the job's " + p.Name + " may differ from your local one"
 	if p.Direct {
-		return a.ways(problem, a.installDirectory(p.Dir))
+		return a.withSteps(problem, a.installDirectory(p.Dir))
 	}
 	version, _, _ := strings.Cut(p.Version, "+") // an index has no builds such as +cpu
-	return a.ways(problem, a.declare(textfmt.ShellWord(packagelist.Package{Name: p.Name, Version: version}.Pin())))
-}
-
-// pins reports whether the setup or its files require one version of a package, which overrides the
-// local version.
-func (a packageAdvisor) pins(name string) bool {
-	text := a.commands
-	for _, line := range a.requirementLines() {
-		requirement, _, _ := strings.Cut(line.text, "#")
-		text += "\n" + requirement
-	}
-	return slices.ContainsFunc(regexp.MustCompile(`([\w.-]+)(?:\[.*?\])? *==`).FindAllStringSubmatch(text, -1), func(m []string) bool {
-		return packagelist.Normalize(m[1]) == name
-	})
+	return a.withSteps(problem, a.declare(textfmt.ShellWord(packagelist.Package{Name: p.Name, Version: version}.Pin())))
 }

@@ -24,14 +24,14 @@ func withEnvironment() machine {
 		plan: python.PackagePlan{
 			Environment: root + "/.venv",
 			Installed: []python.LocalPackage{
-				{Name: "numpy", Version: "1.26.4"}, {Name: "six"}, {Name: "ruamel-yaml"}, {Name: "tqdm"}, {Name: "plugin"},
+				{Name: "numpy", Version: "1.26.4"}, {Name: "six", Pinned: true}, {Name: "ruamel-yaml"}, {Name: "tqdm"}, {Name: "plugin"},
 				{Name: "acme-inside", Direct: true, Editable: true, Dir: root + "/lib", Path: "lib"},
 				{Name: "acme-ignored", Direct: true, Editable: true, Dir: root + "/vendor/x"},
 				{Name: "acme-outside", Direct: true, Editable: true, Dir: home + "/other"},
 				{Name: "acme-app", Direct: true, Editable: true, Dir: root + "/app", Path: "app"},
 				{Name: "acme-git", Direct: true},
 			},
-			Undeclared: []packagelist.Package{{Name: "plugin"}, {Name: "ruamel-yaml"}, {Name: "tqdm"}},
+			Undeclared: []packagelist.Package{{Name: "ruamel-yaml"}, {Name: "tqdm"}},
 			LeftOut:    []python.LeftOut{{Name: "plugin", Reason: "requires acme-git"}, {Name: "acme-app", Reason: "requires acme-git"}},
 		},
 		modules: map[string]Module{
@@ -48,15 +48,17 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 	const key = "local-packages: true"
 	const removed = "Traceback (most recent call last):\n  File \"/p/t.py\", line 1, in <module>\n  File \"/p/.venv/lib/site-packages/numpy/__init__.py\", line 4, in __getattr__\n"
 	for _, c := range []struct {
-		output, want, never string
-		got, compareOnly    bool
+		output, want, never        string
+		got, compareOnly, declined bool
 	}{
 		{output: noModule + "'ruamel'", want: key + " to defaults in .rc.yaml   Or add ruamel-yaml tqdm to requirements.txt"},
 		{output: noModule + "'ruamel'", compareOnly: true, want: "Add ruamel-yaml tqdm to", never: key},
 		{output: noModule + "'ruamel'", got: true, want: "after submitting", never: key},
+		{output: noModule + "'ruamel'", compareOnly: true, want: "also give its index"},
+		{output: noModule + "'ruamel'", declined: true, want: "Add ruamel-yaml tqdm to", never: key},
 		{output: noModule + "'plugin'", want: "plugin requires acme-git", never: "requirements.txt"},
 		{output: noModule + "'inside'", want: "uv pip install -e ./lib", never: "acme"},
-		{output: noModule + "'app'", want: "acme-app requires acme-git", never: "pip install"},
+		{output: noModule + "'app'", want: "uv pip install -e ./app --no-deps", never: key},
 		{output: noModule + "'ignored'", want: ".rcignore: !/vendor/x/", never: key},
 		{output: noModule + "'outside'", want: "/home/ann/other", never: "requirements.txt"},
 		{output: noModule + "'private'", want: "file or URL", never: "requirements.txt"},
@@ -74,8 +76,9 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 	} {
 		m, f := withEnvironment(), failed("python t.py", c.output)
 		f.Job.Setup, f.GotLocalPackages = "uv pip install -r requirements.txt", c.got
+		f.DeclinedLocalPackages = c.declined
 		if c.compareOnly {
-			m.plan.CompareOnly = "the setup chooses an index"
+			m.plan.CompareOnly, m.plan.OtherIndex = "the setup chooses an index", true
 		}
 		got := textfmt.StepsInline(m.diagnose(f).Advice)
 		if !strings.Contains(got, c.want) || (c.want == "" && got != "") || (c.never != "" && strings.Contains(got, c.never)) {
@@ -89,7 +92,7 @@ func TestPackageAdviceFindsALibraryInTheProject(t *testing.T) {
 		"libs/mylib/setup.py libs/mylib/mylib/__init__.py": "pip install -e ./libs/mylib",
 		"libs/x/pyproject.toml libs/x/src/mylib/core.py":   "pip install -e ./libs/x",
 		"mylib/setup.py mylib/mylib.py":                    "pip install -e ./mylib",
-		"libs/mylib/__init__.py":                           `if it is "libs/mylib", add --env PYTHONPATH=libs;`,
+		"libs/mylib/__init__.py":                           `If it is "libs/mylib", add --env PYTHONPATH=libs`,
 		"src/mylib/__init__.py pyproject.toml":             "add --env PYTHONPATH=src",
 		"loggers/__init__.py loggers/mylib/__init__.py":    "if its package has the same name",
 		"tools/mylib.py":                                   "if its package has the same name",

@@ -198,7 +198,8 @@ func (a packageAdvisor) forModule(module string) string {
 	problem := missing + "; "
 	parent, _, isSubmodule := strings.Cut(module, ".")
 	p, isInstalled := a.provider(module)
-	// The job has the parent. Unless several packages share it, the job has another version of it.
+	// Python found the parent module, so the job probably has another version of its package. That
+	// does not follow for a namespace such as google, which several packages share.
 	if isSubmodule && len(a.module(parent).Packages) == 1 {
 		if advice := a.forOtherVersion(parent); advice != "" {
 			return advice
@@ -209,8 +210,8 @@ func (a packageAdvisor) forModule(module string) string {
 		return a.forLibrary(missing, p)
 	}
 	if !isInstalled && !isSubmodule {
-		if advice := a.forDirectory(module); advice != "" {
-			return problem + advice
+		if steps := a.forDirectory(module); steps != "" {
+			return missing + ". " + steps
 		}
 	}
 	if source := a.ownSource(parent); source != "" && !isInstalled {
@@ -265,7 +266,9 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 		name, _, _ := strings.Cut(module, ".")
 		p, _ := a.provider(name)
 		if p.Direct {
-			return fmt.Sprintf("a package needs your local %s to build; edit %s: add --no-build-isolation to the failed command, and install setuptools, wheel and the source of %[1]s before it", p.Name, a.setupName())
+			return "a package needs your local " + p.Name + " to build. " + textfmt.Steps(
+				"In "+a.setupName()+", add --no-build-isolation to the failed command",
+				"Before that command, install setuptools, wheel and your copy of "+p.Name)
 		}
 		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
 			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(p.Name, python.DistributionOf(name), name)))

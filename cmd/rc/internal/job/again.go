@@ -41,11 +41,12 @@ type Again struct {
 	secrets []string              // of the new job
 	reread  map[string]secretFile // those that rereadSecret has found
 
-	// inheritPackages sets image and env for a job with a new upload, and keepsPackages for others.
-	image         string
+	// inheritPackages sets the following fields to the new job's values.
+	image         string // image, env and command are set only with a new upload
 	env           map[string]string
-	keepsPackages bool
-	selector      string // with noGPU, where the job can run
+	command       []string
+	keepsPackages bool // the job reuses the earlier files, including their list of packages
+	selector      string
 	noGPU         bool
 
 	keptBy string // the hold that has got the devices of the job, or ""

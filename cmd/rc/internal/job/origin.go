@@ -37,6 +37,8 @@ type origin struct {
 	// LocalPackages is set if the job had --local-packages, and GotPackages if its files include a list.
 	LocalPackages bool `json:"local_packages,omitempty"`
 	GotPackages   bool `json:"got_packages,omitempty"`
+	// DeclinedPackages is set if the user turned local packages off explicitly.
+	DeclinedPackages bool `json:"declined_packages,omitempty"`
 	// Volumes were the defaults in .rc.yaml when Sync was sent, whether or not the job used them.
 	Volumes []string `json:"volumes,omitempty"`
 	// Sources are those of the job's declared volumes.
@@ -196,6 +198,7 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	secrets := o.Secrets
 	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now(), Mirror: r.Mirror}
 	r.origin.LocalPackages, r.origin.GotPackages = r.LocalPackages, r.sendsPackages()
+	r.origin.DeclinedPackages = r.DeclinesPackages
 	if r.again != nil {
 		r.origin.Sync, r.origin.Dir, secrets = r.again.origin.Sync, r.again.origin.Dir, r.again.secrets
 		r.origin.Volumes = r.again.origin.Volumes

@@ -40,10 +40,15 @@ func SetupForPackages(setup, image string) string {
 // its packages to the tree if enabled is set. It uses the setup, image, working directory, variables
 // and secrets of o.
 func ListWithPackages(dir string, o client.SubmitOptions, enabled bool, list func() (*worktree.Tree, error)) (*worktree.Tree, python.PackagePlan, error) {
-	listed := sync.OnceValues(list)
-	go func() { _, _ = listed() }() // the last call waits for it
+	s := submissionOf(dir, o)
+	s.Enabled = enabled
+	return listAndPlan(s, list)
+}
+
+// submissionOf describes a job that uploads dir.
+func submissionOf(dir string, o client.SubmitOptions) python.Submission {
 	top := realpath.Of(dir)
-	s := python.Submission{Top: top, WorkDir: top, Setup: o.Setup, Image: o.Image, Env: map[string]string{}, Enabled: enabled}
+	s := python.Submission{Top: top, WorkDir: top, Setup: o.Setup, Image: o.Image, Command: o.Command, Env: map[string]string{}}
 	if !OutsideFiles(o.Cwd) {
 		s.WorkDir = filepath.Join(top, o.Cwd)
 	}
@@ -52,14 +57,21 @@ func ListWithPackages(dir string, o client.SubmitOptions, enabled bool, list fun
 		s.Env[name] = "secret"
 	}
 	maps.Copy(s.Env, o.Env)
+	return s
+}
+
+// listAndPlan lists the files and plans the packages concurrently.
+func listAndPlan(s python.Submission, list func() (*worktree.Tree, error)) (*worktree.Tree, python.PackagePlan, error) {
+	listed := sync.OnceValues(list)
+	go func() { _, _ = listed() }() // the call at the end of this function waits for it
 	s.Uploaded = func(name string) bool {
 		tree, err := listed()
 		return err == nil && tree.HasSource(name)
 	}
 	var plan python.PackagePlan
-	if own := packagesOfThisJob(top); own == nil {
+	if own := packagesOfThisJob(s.Top); own == nil {
 		plan = python.PlanPackages(s)
-	} else if enabled {
+	} else if s.Enabled {
 		plan.List = own
 	}
 	tree, err := listed()
@@ -99,9 +111,11 @@ func packagesOfThisJob(dir string) packagelist.List {
 // listWithPackages is ListWithPackages for the job that r submits. It sets r.packages.
 func (r *Tracker) listWithPackages(o client.SubmitOptions, list func() (*worktree.Tree, error)) (tree *worktree.Tree, err error) {
 	if a := r.again; a != nil {
-		o.Image, o.Env, o.Secrets = a.image, a.env, a.secrets
+		o.Image, o.Env, o.Secrets, o.Command = a.image, a.env, a.secrets, a.command
 	}
-	tree, r.packages, err = ListWithPackages(r.Files, o, r.LocalPackages, list)
+	s := submissionOf(r.Files, o)
+	s.Enabled, s.Declined = r.LocalPackages, r.DeclinesPackages
+	tree, r.packages, err = listAndPlan(s, list)
 	return tree, err
 }
 
@@ -115,6 +129,10 @@ func (r *Tracker) sendsPackages() bool {
 
 // GotLocalPackages reports whether a job was submitted on this machine with a list of local packages.
 func GotLocalPackages(j *wire.Job) bool { return originOf(j).GotPackages }
+
+// DeclinedLocalPackages reports whether a job was submitted on this machine with local packages
+// turned off explicitly.
+func DeclinedLocalPackages(j *wire.Job) bool { return originOf(j).DeclinedPackages }
 
 // UsedLocalPackages reports whether a job was submitted with --local-packages. For a job from another
 // machine, it looks for the list in the job's files, and returns false if they are no longer stored.
@@ -144,6 +162,7 @@ func (r *Tracker) inheritPackages(a *Again, earlier *wire.Job) error {
 	if a.Changes.GPUs != nil {
 		a.selector, a.noGPU = a.Changes.Selector, *a.Changes.GPUs == 0
 	}
+	r.DeclinesPackages = a.origin.DeclinedPackages
 	if r.Files == "" {
 		if a.LocalPackages != nil {
 			return &failure.Usage{Text: fmt.Sprintf("the local packages are part of the job's files; add --sync %s", pathWord(cmp.Or(a.origin.Sync, realpath.Of("."))))}
@@ -153,9 +172,13 @@ func (r *Tracker) inheritPackages(a *Again, earlier *wire.Job) error {
 		return nil
 	}
 	if a.LocalPackages != nil {
-		r.LocalPackages = *a.LocalPackages
+		r.LocalPackages, r.DeclinesPackages = *a.LocalPackages, !*a.LocalPackages
 	} else {
 		r.LocalPackages = r.UsedLocalPackages(r.ctx, earlier)
+	}
+	a.command = earlier.Command
+	if len(a.Changes.Command) > 0 {
+		a.command = a.Changes.Command
 	}
 	a.image, a.env = *cmp.Or(a.Changes.Image, &earlier.Image), map[string]string{}
 	maps.Copy(a.env, earlier.Env)

@@ -27,8 +27,8 @@ const (
 	stepColumns = 76
 )
 
-// PackageNote is a message about local packages that is printed once for each Topic. Unlike a Tip, it
-// always reaches programs.
+// PackageNote is a message about local packages that is printed once for each Topic. Unlike with a
+// Tip, a warning is repeated in every JSON result.
 type PackageNote struct {
 	Event
 	Topic []string
@@ -64,9 +64,12 @@ func packageNotes(plan python.PackagePlan, project string) (notes []PackageNote)
 		if plan.AddLine != "" {
 			text += textfmt.Steps("To install them, add this line to the setup:", plan.AddLine)
 		}
+		if plan.OtherIndex {
+			text += textfmt.Steps(python.PrivateIndexAdvice)
+		}
 		add(Warning{Text: text}, append(names, plan.CompareOnly)...)
 	default:
-		add(CopyNote{Text: "the job also gets these local packages, which its setup does not list:" + inSteps(someOf(names))}, names...)
+		add(CopyNote{Text: "the job also gets local packages that its setup does not list. " + inSteps("Packages: "+someOf(names))}, names...)
 	}
 	var left []string
 	for _, p := range plan.LeftOut {
@@ -76,7 +79,7 @@ func packageNotes(plan python.PackagePlan, project string) (notes []PackageNote)
 		}
 	}
 	if left != nil {
-		add(Warning{Text: "the job does not get these local packages:" + strings.Join(left, "")}, left...)
+		add(Warning{Text: "the job does not get some of your local packages. " + strings.Join(left, "")}, left...)
 	}
 	return notes
 }

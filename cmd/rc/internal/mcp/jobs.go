@@ -245,7 +245,8 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		r := t.track(t.ctx, o.messages)
 		r.AnyGPU, r.Files, request.RequestID = place.AnyGPU, in.Sync, o.requestID
 		o.fetches, r.Mirror = p.Fetch, p.Mirror
-		r.MirrorHome, r.LocalPackages = p.MirrorHome, p.LocalPackages
+		r.MirrorHome = p.MirrorHome
+		r.LocalPackages, r.DeclinesPackages = p.LocalPackages, p.Declines("local-packages")
 		r.Volumes, r.VolumeSources = p.Volumes, p.VolumeSources
 		if r.Members = members; hold != nil {
 			r.Enter(hold, &request)

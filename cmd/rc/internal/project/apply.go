@@ -253,12 +253,13 @@ func (m *merger) mergeOptions() {
 	}
 }
 
-// Declines reports whether a flag or the file has turned off sync or fetch. Call it after Apply.
+// Declines reports whether a flag or the file has turned off sync, fetch or local-packages. Call it
+// after Apply.
 func (r *Request) Declines(key string) bool { return slices.Contains(r.declined, key) }
 
 // implyByMirror sets sync and fetch for a mirror, unless they are turned off.
 func (m *merger) implyByMirror() {
-	for key, set := range map[string]bool{keySync: m.Sync != "", keyFetch: m.Fetch} {
+	for key, set := range map[string]bool{keySync: m.Sync != "", keyFetch: m.Fetch, keyPackages: m.LocalPackages} {
 		if !set && (m.from[key] != nil || slices.Contains(m.Zero, key) || slices.Contains(m.Without, key)) {
 			m.declined = append(m.declined, key)
 		}

@@ -14,6 +14,9 @@ import (
 	"rcd/internal/textfmt"
 )
 
+// PrivateIndexAdvice accompanies any advice to install local packages by name, if OtherIndex is true.
+const PrivateIndexAdvice = "If a package is private, also give its index, or you may get a stranger's"
+
 // Submission describes a job, as far as its packages are concerned.
 type Submission struct {
 	Dir string // absolute directory of the project, where the search for its environment starts
@@ -27,7 +30,9 @@ type Submission struct {
 	Setup    string // as sent to the host, including any leading cd
 	Image    string
 	Env      map[string]string // the job's variables; a secret has any non-empty value
-	Enabled  bool              // the local-packages key
+	Command  []string
+	Enabled  bool // the local-packages key is on
+	Declined bool // the user has turned the key off explicitly, so warnings do not suggest it
 }
 
 // PackagePlan says what a job gets from the local environment. Without one, it is the zero value.
@@ -39,6 +44,8 @@ type PackagePlan struct {
 	// CompareOnly is why rc cannot install the local packages, such as "the project uses uv.lock".
 	// It is set even if the key is off.
 	CompareOnly string
+	// OtherIndex is true if a setting chooses an index, so that any local package may be a private one.
+	OtherIndex bool
 	// Installed contains all local packages, sorted by name.
 	Installed []LocalPackage
 	// Undeclared contains the top-level packages from an index that neither the setup nor its files
@@ -55,9 +62,9 @@ type PackagePlan struct {
 
 // LocalPackage is a package of the local environment.
 type LocalPackage struct {
-	Name    string   // as returned by packagelist.Normalize
-	Version string   // including any local suffix, such as +cpu
-	Modules []string // top-level modules, if the package records them in top_level.txt
+	Name    string // as returned by packagelist.Normalize
+	Version string // including any local suffix, such as +cpu
+	Pinned  bool   // the setup requires an exact version, which replaces the local one
 	// Direct is true for a package from a path, URL or repository. Never suggest its name to an
 	// installer: on an index, that name may belong to a stranger.
 	Direct   bool
@@ -91,7 +98,8 @@ func PlanPackages(s Submission) PackagePlan {
 		}
 	}
 	g := newPackageGraph(s, dir, env.Packages)
-	plan := PackagePlan{Environment: dir, CompareOnly: g.compareOnly(env)}
+	source := g.otherSource()
+	plan := PackagePlan{Environment: dir, CompareOnly: cmp.Or(g.otherManager(env), source), OtherIndex: source != ""}
 	list, undeclared := g.list()
 	installs := s.Enabled && plan.CompareOnly == ""
 	if installs {
@@ -100,17 +108,17 @@ func PlanPackages(s Submission) PackagePlan {
 	plan.Undeclared = undeclared
 	plan.AddLine = lineThatAdds(undeclared, s.Setup)
 	for _, p := range env.Packages {
-		local := LocalPackage{Name: p.Name, Version: p.Version, Modules: p.Modules, Direct: !g.fromIndex(p),
+		local := LocalPackage{Name: p.Name, Version: p.Version, Pinned: g.setup.pinsExactly(p.Name), Direct: !g.fromIndex(p),
 			Editable: p.Origin == venv.Editable, Dir: p.Dir, Path: s.uploadedProject(p.Dir)}
 		plan.Installed = append(plan.Installed, local)
 		if reason := g.leftOut[p.Name]; reason != "" {
 			plan.LeftOut = append(plan.LeftOut, LeftOut{Name: p.Name, Reason: reason, Declared: g.provided[p.Name]})
 		}
 	}
-	// Any other job uses the Python in its PATH, which may well be the local environment.
+	// A job without its own packages uses the Python in its PATH, which may be the local environment.
 	hasOwnPackages := installs || s.Image != "" || strings.TrimSpace(withoutComments(s.Setup)) != ""
 	if hasOwnPackages {
-		plan.Warnings = slices.Concat(env.Warnings, g.editableWarnings(installs, plan.CompareOnly))
+		plan.Warnings = slices.Concat(env.Warnings, g.editableWarnings(installs, plan.CompareOnly == "" && !s.Declined))
 	}
 	return plan
 }

@@ -37,8 +37,9 @@ var (
 	})
 )
 
-// compareOnly returns why rc only compares packages, or "".
-func (g *packageGraph) compareOnly(env venv.Environment) string {
+// otherManager returns what controls the job's packages instead of rc, as a reason for
+// PackagePlan.CompareOnly, or "".
+func (g *packageGraph) otherManager(env venv.Environment) string {
 	switch {
 	case g.Image != "":
 		return "the job uses an image"
@@ -57,6 +58,12 @@ func (g *packageGraph) compareOnly(env venv.Environment) string {
 	if env.SystemPackages {
 		return "the local environment includes the system's packages"
 	}
+	return ""
+}
+
+// otherSource returns the first setting that chooses where packages come from, as a reason for
+// PackagePlan.CompareOnly, or "".
+func (g *packageGraph) otherSource() string {
 	return cmp.Or(g.setup.source, g.jobSource(), g.projectSource(), g.otherListSource(), userSource(g.environment))
 }
 

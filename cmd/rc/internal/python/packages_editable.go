@@ -16,45 +16,49 @@ import (
 
 // This file warns about editable packages whose local code a job will not run.
 
+// DependenciesAdvice follows the advice to install a package with --no-deps.
+const DependenciesAdvice = "Install its dependencies in setup too, each from its own source"
+
 // editableWarnings returns at most one warning for each package. installs is whether the host
-// installs the local packages.
-func (g *packageGraph) editableWarnings(installs bool, compareOnly string) (warnings []string) {
+// installs the local packages, and suggestKey whether to advise turning that on.
+func (g *packageGraph) editableWarnings(installs, suggestKey bool) (warnings []string) {
 	for _, p := range g.packages {
 		if p.Origin != venv.Editable {
 			continue
 		}
-		if problem := g.editableProblem(p, installs, compareOnly); problem != "" {
-			warnings = append(warnings, "the job will not have your editable copy of "+p.Name+": "+problem)
+		if steps := g.editableProblem(p, installs, suggestKey); steps != nil {
+			warnings = append(warnings, "the job will not have your editable copy of "+p.Name+". "+textfmt.Steps(steps...))
 		}
 	}
 	return warnings
 }
 
-// editableProblem returns why the job lacks the package's local code and what to do, or "".
-func (g *packageGraph) editableProblem(p *venv.Package, installs bool, compareOnly string) string {
+// editableProblem returns lines that say why the job lacks the package's local code and what to do,
+// or nil.
+func (g *packageGraph) editableProblem(p *venv.Package, installs, suggestKey bool) []string {
 	install, bySetup := g.setup.installOf(p)
 	_, clonedByPip := localpath.Below(resolved(g.environment), p.Dir) // -e git+URL
 	switch {
 	case install.absolute || (clonedByPip && g.provided[p.Name]):
-		return ""
+		return nil
 	case g.Top == "" && g.importsDirectly(p): // the job runs in this directory, on a shared file system
-		return ""
+		return nil
 	case g.uploadedProject(p.Dir) == "":
-		return "it is in " + g.describeMissing(p.Dir) + "; " + g.adviseUpload(p.Dir)
+		return append([]string{"It is in " + g.describeMissing(p.Dir)}, g.adviseUpload(p.Dir)...)
 	case g.importsDirectly(p):
-		return ""
+		return nil
 	}
 	relative, _ := localpath.Below(g.setup.lastDir, p.Dir)
-	advice := "add this line at the end of setup: " + installerOf(g.Setup) + " -e " + textfmt.ShellWord(relative)
+	lastLine := "this line at the end of setup: " + installerOf(g.Setup) + " -e " + textfmt.ShellWord(relative)
 	switch {
 	case bySetup:
-	case !installs && compareOnly == "" && g.leftOut[p.Name] == "":
-		return "setup does not install it; set local-packages: true in .rc.yaml, or " + advice
 	case g.leftOut[p.Name] != "":
-		// Installing it in the usual way would ask the index for a package that may be private.
-		return "it " + g.leftOut[p.Name] + "; " + advice + " --no-deps"
+		// Without --no-deps, the installer would ask the index for a package that may be private.
+		return []string{"It " + g.leftOut[p.Name], "Add " + lastLine + " --no-deps", DependenciesAdvice}
+	case !installs && suggestKey:
+		return []string{"Use --local-packages, or set local-packages: true in .rc.yaml", "Or add " + lastLine}
 	case !installs:
-		return "setup does not install it; " + advice
+		return []string{"Add " + lastLine}
 	}
 	for _, pin := range g.setup.pins {
 		if pin.Name != p.Name || pin.Conditional || pin.step <= install.step {
@@ -62,12 +66,13 @@ func (g *packageGraph) editableProblem(p *venv.Package, installs bool, compareOn
 		}
 		switch {
 		case pin.FromURL || pin.reinstall:
-			return pin.where + " installs another copy; remove " + p.Name + " there, or " + advice
+			return []string{pin.where + " installs another copy", "Remove " + p.Name + " there", "Or add " + lastLine}
 		case !satisfies(p.Version, pin.Specifier):
-			return fmt.Sprintf("%s requires %q, which replaces your version %s; change that requirement, or %s", pin.where, p.Name+pin.Specifier, p.Version, advice)
+			cause := fmt.Sprintf("%s requires %q, but yours is %s", pin.where, p.Name+pin.Specifier, p.Version)
+			return []string{cause, "Change that requirement", "Or add " + lastLine}
 		}
 	}
-	return ""
+	return nil
 }
 
 // describeMissing names a project directory that the job does not receive, and says why.
@@ -82,19 +87,19 @@ func (s Submission) describeMissing(dir string) string {
 	return strconv.Quote(relative) + ", which is excluded from the upload"
 }
 
-func (s Submission) adviseUpload(dir string) string {
+func (s Submission) adviseUpload(dir string) []string {
 	relative, inside := localpath.Below(s.Top, dir)
 	switch {
 	case !isProject(dir):
-		return "reinstall or uninstall it locally"
+		return []string{"Reinstall or uninstall it locally"}
 	case !inside:
-		return "move it into the project and reinstall it, or set sync to a directory that contains both"
+		return []string{"Move it into the project, and reinstall it from there", "Or set sync to a directory that contains both"}
 	}
-	return "to upload it, add " + strconv.Quote("!/"+relative+"/") + " to .rcignore"
+	return []string{"To upload it, add " + strconv.Quote("!/"+relative+"/") + " to .rcignore"}
 }
 
 // importsDirectly reports whether the job finds a package's modules without installing it, in its
-// working directory or through PYTHONPATH.
+// working directory, beside its script or through PYTHONPATH.
 func (g *packageGraph) importsDirectly(p *venv.Package) bool {
 	source := p.Dir
 	if localpath.Exists(filepath.Join(p.Dir, "src")) {
@@ -111,7 +116,19 @@ func (g *packageGraph) importsDirectly(p *venv.Package) bool {
 		}
 	}
 	searched := append(strings.Split(g.Env["PYTHONPATH"], ":"), ".")
-	return slices.ContainsFunc(searched, func(dir string) bool { return filepath.Join(g.WorkDir, dir) == source })
+	for _, word := range strings.Fields(strings.Join(g.Command, " ")) { // including those of sh -c
+		if dirs, found := strings.CutPrefix(word, "PYTHONPATH="); found {
+			searched = append(searched, strings.Split(dirs, ":")...)
+		} else if filepath.Ext(word) == ".py" {
+			searched = append(searched, filepath.Dir(word))
+		}
+	}
+	return slices.ContainsFunc(searched, func(dir string) bool {
+		if filepath.IsAbs(dir) { // it exists in a mirrored job
+			return resolved(dir) == source
+		}
+		return filepath.Join(g.WorkDir, dir) == source
+	})
 }
 
 // satisfies reports whether a version meets specifiers such as ">=1.2,<2". Unknown syntax passes.

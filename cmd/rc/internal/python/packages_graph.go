@@ -154,7 +154,8 @@ func (g *packageGraph) list() (list packagelist.List, undeclared []packagelist.P
 				undeclared = append(undeclared, entry)
 			}
 		case !certain[p.Name] && len(g.requires[p.Name]) == 0 && p.Portable() && !g.setup.namesConditionally(p.Name):
-			// The user may import it, like colorama on Windows, and it installs anywhere.
+			// Only some platforms pull it in, as Windows does colorama, but the user's code may import
+			// it. It is pure Python without dependencies, so it installs on any host.
 			entry.Role = packagelist.TopLevel
 		}
 		if entry.Role != packagelist.Dependency || entry.Version != "" {
@@ -171,7 +172,7 @@ func (g *packageGraph) topLevel() (top, certain map[string]bool) {
 	required := map[string]bool{}
 	for _, p := range g.packages {
 		for _, r := range g.requires[p.Name] {
-			// What only a left-out package requires is installed by name, unless it may not exist on the host.
+			// A left-out package's dependencies become top-level, except for platform-specific ones.
 			if r.Name != p.Name && (r.Conditional || g.leftOut[p.Name] == "") {
 				required[r.Name] = true
 				certain[r.Name] = certain[r.Name] || !r.Conditional
@@ -202,7 +203,8 @@ func (g *packageGraph) topLevel() (top, certain map[string]bool) {
 			reach(p.Name)
 		}
 	}
-	// What remains hangs on a cycle. Choosing a member of it also covers the cycle's dependencies.
+	// The remaining packages are in a dependency cycle, or required by one. Installing one member of
+	// each cycle by name covers them all.
 	for _, p := range g.packages {
 		if reached[p.Name] {
 			continue

@@ -96,8 +96,8 @@ func (c *setupContents) textOnce(file string) string {
 	return localText(filepath.Split(file))
 }
 
-// locate returns the local path of a name. Package script does not undo the cd of a subshell, so
-// the project's directory is the second choice.
+// locate returns the local path of a name that a command in dir uses. If dir lacks it, the name is
+// relative to the project: dir is wrong after "(cd x)", because script.Calls ignores subshells.
 func (c *setupContents) locate(dir, name string) string {
 	if filepath.IsAbs(name) {
 		return resolved(name)
@@ -131,7 +131,9 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 	c.reinstall = slices.ContainsFunc(reinstallOptions, has)
 	switch {
 	case isPip && has("config") && has("set"):
-		c.noteSetting(where, strings.TrimPrefix(path.Ext(words[len(words)-2]), "."), words[len(words)-1])
+		for i, word := range words[:len(words)-1] { // such as global.index-url, followed by its value
+			c.noteSetting(where, strings.TrimPrefix(path.Ext(word), "."), words[i+1])
+		}
 	case isPip && has("install"):
 		c.readArguments(words[slices.Index(words, "install")+1:], dir, dir, where, true)
 	case (isPip && has("sync")) || has("pip-sync"):
@@ -347,7 +349,7 @@ func (c *setupContents) readManagedProject(dir string, files ...string) {
 }
 
 // readLoosely reads a file whose format rc does not parse. Every word counts as a package, and every
-// path as an installation, which errs toward silence.
+// path as an installation, so rc may miss a warning but does not give a false one.
 func (c *setupContents) readLoosely(file string) {
 	dir := filepath.Dir(file)
 	seen := map[string]bool{}
@@ -386,6 +388,11 @@ func (c *setupContents) installOf(p *venv.Package) (pathInstall, bool) {
 
 func (c *setupContents) names(name string) bool {
 	return slices.ContainsFunc(c.named, func(r venv.Requirement) bool { return r.Name == name })
+}
+
+// pinsExactly reports whether a requirement or constraint allows only one version of a package.
+func (c *setupContents) pinsExactly(name string) bool {
+	return slices.ContainsFunc(c.pins, func(pin setupPin) bool { return pin.Name == name && strings.Contains(pin.Specifier, "==") })
 }
 
 func (c *setupContents) namesAlways(name string) bool {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"rcd/internal/packagelist"
+	"rcd/internal/textfmt"
 )
 
 const installRequirements = "uv pip install -r requirements.txt"
@@ -181,6 +182,7 @@ func TestInDoubtPackagesAreOnlyCompared(t *testing.T) {
 		{setup: "uv pip install --torch-backend=auto torch", want: "--torch-backend"},
 		{setup: "export UV_INDEX='" + private + "'", want: "UV_INDEX"},
 		{setup: "pip config set global.index-url " + private, want: "index-url"},
+		{setup: "pip config set global.index-url " + private + " --site", want: "index-url"},
 		{setup: "bash install.sh", file: "install.sh", text: "pip3 install -f wheels a", want: "install.sh sets -f"},
 		{setup: "pip install -r " + private, want: "URL"},
 		{file: "more/base.txt", text: "-r ../requirements.txt\n--extra-index-url " + private, want: "base.txt sets --extra-index-url"},
@@ -234,15 +236,15 @@ func TestInDoubtPackagesAreOnlyCompared(t *testing.T) {
 
 func TestAWarningSaysWhenTheJobLacksEditableCode(t *testing.T) {
 	for _, c := range []struct {
-		dir, setup, file, text, want string
-		off, ignored                 bool
+		dir, setup, file, text, command, want string
+		off, ignored                          bool
 	}{
 		{dir: "../six", want: "outside the upload"},
 		{dir: "../six", off: true, want: "outside the upload"},
 		{ignored: true, want: `add "!/lib/six/" to .rcignore`},
 		{off: true, text: "six", want: "local-packages: true"},
 		{off: true, setup: "cd lib\n(cd six && make)\npip install six", want: "pip install -e six"},
-		{file: "uv.lock", want: "setup does not install it; add this line at the end of setup: uv pip install -e lib/six"},
+		{file: "uv.lock", want: "Add this line at the end of setup: uv pip install -e lib/six"},
 		{text: "six==1.15.0 --hash=sha256:0", want: `requirements.txt requires "six==1.15.0"`},
 		{text: "git+https://ann:hunter2@example.com/six.git@main", want: "another copy"},
 		{setup: "pip install -U six", want: "another copy"},
@@ -260,6 +262,8 @@ func TestAWarningSaysWhenTheJobLacksEditableCode(t *testing.T) {
 		{off: true, setup: "uv sync", file: "uv.lock", text: `source = { editable = "lib/six" }`},
 		{off: true, setup: "uv sync --project lib/six"},
 		{dir: ".", file: "six.py", off: true},
+		{dir: ".", file: "src/six/__init__.py", off: true, command: "python src/train.py"},
+		{dir: ".", file: "src/six/__init__.py", off: true, command: "env PYTHONPATH=src python -m six"},
 		{dir: "../six", setup: "# uses the packages of the host", off: true},
 	} {
 		t.Run("", func(t *testing.T) {
@@ -275,13 +279,27 @@ func TestAWarningSaysWhenTheJobLacksEditableCode(t *testing.T) {
 			}
 			l.installEditable("six 1.16.0", c.dir)
 			l.write(c.file, c.text)
-			l.Enabled = !c.off
+			l.Enabled, l.Command = !c.off, strings.Fields(c.command)
 			l.Uploaded = func(string) bool { return !c.ignored }
 			got := strings.Join(PlanPackages(l.Submission).Warnings, "\n")
+			for line := range strings.Lines("rc: warning: " + textfmt.StepsBelow(got)) {
+				if len(line) > 80 && !strings.Contains(line, "outside the upload") { // that one has an absolute path
+					t.Errorf("this line is too wide: %s", line)
+				}
+			}
 			if !strings.Contains(got, c.want) || (got == "") != (c.want == "") || strings.Contains(got, "hunter2") {
 				t.Errorf("%+v: got %q", c, got)
 			}
 		})
+	}
+}
+
+func TestAWarningDoesNotSuggestAKeyThatTheUserTurnedOff(t *testing.T) {
+	l := newLaptop(t)
+	l.installEditable("six 1", "lib/six")
+	l.Enabled, l.Declined = false, true
+	if got := strings.Join(PlanPackages(l.Submission).Warnings, "\n"); !strings.Contains(got, "-e lib/six") || strings.Contains(got, "local-packages") {
+		t.Errorf("got %q, want only the line for the setup", got)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/realpath"
 )
 
@@ -50,15 +51,10 @@ func ownerOf(env string) string {
 	if home != "" && realpath.Of(parent) == realpath.Of(home) {
 		return ""
 	}
-	if slices.ContainsFunc(projectMarkers, func(name string) bool { return exists(filepath.Join(parent, name)) }) {
+	if slices.ContainsFunc(projectMarkers, func(name string) bool { return localpath.Exists(filepath.Join(parent, name)) }) {
 		return parent
 	}
 	return ""
-}
-
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
 }
 
 func isRegular(path string) bool {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rcd/cmd/rc/internal/localpath"
 )
 
 // Provides reports whether the package contains a module, such as yaml or google.protobuf. It reads
@@ -42,12 +44,12 @@ func pathFileHas(file, name string) bool {
 
 // projectHas reports whether a project with one of the usual layouts contains a module.
 func projectHas(dir, name string) bool {
-	return dir != "" && (exists(filepath.Join(dir, name, "__init__.py")) || isModule(filepath.Join(dir, "src"), name))
+	return dir != "" && (localpath.Exists(filepath.Join(dir, name, "__init__.py")) || isModule(filepath.Join(dir, "src"), name))
 }
 
 // isModule reports whether Python could import name, a path without an extension, from dir.
 func isModule(dir, name string) bool {
 	entries, _ := os.ReadDir(filepath.Join(dir, name)) // it may not exist
 	isPackage := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == ".py" })
-	return isPackage || exists(filepath.Join(dir, name+".py"))
+	return isPackage || localpath.Exists(filepath.Join(dir, name+".py"))
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/internal/packagelist"
 )
 
@@ -28,7 +29,7 @@ const (
 	Editable               // a directory, from which Python still imports it
 	Direct                 // any other path, URL or repository
 	Legacy                 // setup.py install, which records no origin
-	Unknown                // too little remains of its dist-info
+	Unknown                // its dist-info is too damaged to tell
 )
 
 // Package is an installed package.
@@ -48,7 +49,7 @@ type Package struct {
 // records that: uv marks every package as requested.
 func (p *Package) Requested() bool {
 	installer, _ := readSmall(filepath.Join(p.record, "INSTALLER")) // the file is optional
-	return strings.TrimSpace(installer) == "pip" && exists(filepath.Join(p.record, "REQUESTED"))
+	return strings.TrimSpace(installer) == "pip" && localpath.Exists(filepath.Join(p.record, "REQUESTED"))
 }
 
 // Portable reports whether the package's wheel installs on every platform.
@@ -186,8 +187,8 @@ func (p *Package) readModules(info string) {
 	p.Modules = strings.Fields(text)
 }
 
-// readEggLink reads an editable install by setup.py develop, as older pip does. The
-// link contains the directory with the egg-info, and the way from there to setup.py.
+// readEggLink reads the record of setup.py develop, which older pip uses for editable installs. Its
+// first line is the directory with the egg-info, and its second the path from there to setup.py.
 func (p *Package) readEggLink(buffer []byte) {
 	text, _ := readSmall(p.record) // reported below
 	source, up, _ := strings.Cut(text, "\n")
