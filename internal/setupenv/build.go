@@ -47,7 +47,7 @@ func (j *job) build(dir string, base *built) (*built, error) {
 	}
 	if err != nil && w.suspect != nil && !isSignal(err) {
 		j.say("setup failed after your local packages were installed; retrying without them")
-		w.withoutLocal = &problem{"setup failed with them", w.suspect.isTemporary() || looksTemporary(output.data)}
+		w.withoutLocal = &problem{"setup failed when they were present", w.suspect.isTemporary() || looksTemporary(output.data)}
 		b, err = w.attemptFromEmpty()
 	}
 	if err != nil {
@@ -76,8 +76,9 @@ type builder struct {
 	record *built
 	cache  cache
 
-	suspect      *localOutcome // of local packages after which the last attempt's setup failed; nil: none
-	withoutLocal *problem      // why this attempt omits the local packages; nil: it does not
+	suspect      *localOutcome // set if the last attempt installed local packages, and then its setup failed
+	withoutLocal *problem      // why this attempt omits the local packages, or nil
+	indexLacksUV bool          // provideUV failed, and would fail again
 }
 
 func (w *builder) attemptFromEmpty() (*built, error) {

@@ -15,13 +15,26 @@ type distribution struct {
 	fromDirectory bool // as opposed to an index, an archive or a repository
 }
 
-// matches reports whether d is the local package, ignoring a suffix such as +cu128.
+// matches reports whether d has the local version of p, ignoring a suffix such as +cu128. An
+// editable project matches if it was installed from a directory.
 func (d distribution) matches(p packagelist.Package) bool {
 	if p.Role == packagelist.Editable {
 		return d.fromDirectory
 	}
 	public, _, _ := strings.Cut(d.version, "+")
-	return p.Version == "" || public == p.Version
+	return p.Version == "" || canonicalVersion(public) == canonicalVersion(p.Version)
+}
+
+// canonicalVersion gives equal versions the same spelling: 1.0.0 and 1.0, 2024.01 and 2024.1, or
+// 1.0-RC1 and 1.0rc1. The result is only for comparisons.
+func canonicalVersion(version string) string {
+	suffix := strings.TrimLeft(version, "0123456789.")
+	release := strings.Split(strings.TrimSuffix(version, suffix), ".")
+	for i, number := range release {
+		release[i] = strings.TrimLeft(number, "0")
+	}
+	separators := strings.NewReplacer(".", "", "-", "", "_", "")
+	return strings.TrimRight(strings.Join(release, "."), ".") + " " + separators.Replace(strings.ToLower(suffix))
 }
 
 // installedIn returns the packages of an environment by normalized name. It skips unreadable ones.

@@ -18,14 +18,15 @@ const turnOffAdvice = "to use only setup, pass --no-local-packages"
 
 // localPackages is the list in a job's upload.
 type localPackages struct {
-	sum     string // of the file; "": the job has none
+	sum     string // hash of the file, or "" if the job has none
 	list    packagelist.List
-	invalid error
+	invalid error // from parsing the file
 }
 
 // localRecord is the part of a build's record that describes its local packages.
 type localRecord struct {
 	Editables string   `json:"editables,omitempty"` // see localPackages.editables
+	TopLevel  []string `json:"top_level,omitempty"` // package names
 	Notices   []string `json:"notices,omitempty"`   // printed by every job that uses the environment
 	// Provisional means that a failure may be temporary, so later submissions build again.
 	Provisional bool `json:"provisional,omitempty"`
@@ -51,7 +52,8 @@ func (j *job) readLocalPackages() (localPackages, error) {
 	return local, nil
 }
 
-// installs reports whether the build installs anything. If not, it only exposes the host's packages.
+// installs reports whether the build has setup commands or local packages. Without either, a
+// mirrored project uses the host's packages.
 func (j *job) installs() bool { return HasCommands(j.Text) || j.local.sum != "" }
 
 func (l localPackages) withRole(roles ...packagelist.Role) packagelist.List {
@@ -68,9 +70,15 @@ func (l localPackages) editables() string {
 	return strings.Join(all, " ")
 }
 
-// canStartFrom reports whether a clone of b is free of packages that the user has abandoned by
-// removing an editable project or turning local packages off.
+// canStartFrom reports whether a build may start from a clone of b. A clone keeps all its packages,
+// which is wrong after the user changes the editable projects, turns local packages on or off, or
+// drops a package: opencv-python would stay beside opencv-python-headless, and share its files.
 func (l localPackages) canStartFrom(b *built) bool {
+	for _, name := range b.Local.TopLevel {
+		if !slices.ContainsFunc(l.list, func(p packagelist.Package) bool { return p.Name == name }) {
+			return false
+		}
+	}
 	return (b.Packages != "") == (l.sum != "") && b.Local.Editables == l.editables()
 }
 
@@ -83,7 +91,7 @@ type problem struct {
 // localOutcome is the result of installing the local packages.
 type localOutcome struct {
 	started bool               // uv has run, so the environment may have changed
-	skipped *problem           // why the step was abandoned; nil: it was not
+	skipped *problem           // why the whole installation was abandoned, or nil
 	failed  map[string]problem // by name, the packages whose local version was not installed
 }
 
@@ -98,9 +106,12 @@ func (o localOutcome) isTemporary() bool {
 }
 
 // record compares the list with what is installed after the setup, which can both repair a failure
-// and replace a package. job is the one whose log has the details.
+// and replace a package. The notices refer to the log of job, which ran the build.
 func (l localPackages) record(outcome localOutcome, installed map[string]distribution, job string) localRecord {
 	r := localRecord{Editables: l.editables()}
+	for _, p := range l.withRole(packagelist.TopLevel) {
+		r.TopLevel = append(r.TopLevel, p.Name)
+	}
 	notice := func(format string, args ...any) { r.Notices = append(r.Notices, fmt.Sprintf(format, args...)) }
 	var missing, different []string
 	for _, p := range slices.Concat(l.withRole(packagelist.Editable, packagelist.TopLevel), l.withRole(packagelist.Dependency)) {
@@ -120,7 +131,7 @@ func (l localPackages) record(outcome localOutcome, installed map[string]distrib
 				cause = "it could not be installed; see: rc logs " + job
 			}
 			notice("warning: the job uses the published %s %s, not your editable copy in %q, because %s", p.Name, has.version, p.Path, cause)
-		case outcome.skipped != nil:
+		case outcome.skipped != nil: // one notice below covers all packages
 		case present:
 			different = append(different, fmt.Sprintf("%s %s (local %s)", p.Name, has.version, p.Version))
 		default:

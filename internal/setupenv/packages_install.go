@@ -35,8 +35,8 @@ func looksTemporary(output []byte) bool { return regexp.MustCompile(temporarySig
 type uvError struct {
 	problem
 	output []byte
-	// ofHost means that other packages would probably fail in the same way.
-	ofHost bool
+	// hostWide means that other packages would probably fail in the same way.
+	hostWide bool
 }
 
 func (e *uvError) Error() string { return e.reason }
@@ -49,7 +49,7 @@ func classify(output []byte) *uvError {
 	case has("client error (4"), has("could not be queried"):
 		e.problem = problem{"refused by the package index", true}
 	case looksTemporary(output):
-		e.problem, e.ofHost = problem{"the host had a network, disk or memory error", true}, true
+		e.problem, e.hostWide = problem{"the host had a network, disk or memory error", true}, true
 	case has("Failed to build"), has("build backend"), has("Build backend"), has("Failed to download and build"):
 		e.reason = "failed to build"
 	case has("No solution found"):
@@ -87,13 +87,15 @@ func (w *builder) installLocal(env string) (localOutcome, error) {
 		return skip("the host has no Python", false)
 	}
 	in := &installer{builder: *w, env: env, log: &quoted{to: w.stderr}, failed: map[string]problem{}}
-	// With a separate record, uv gets pip's index here without changing how the setup runs.
+	// provideUV sets record.UV, which passes pip's index settings to uv in all later commands. A
+	// throwaway record keeps that from affecting the setup.
 	in.record, in.output = &built{}, in.log
 	if err := in.provideUV(); isSignal(err) {
 		return localOutcome{}, err
+	} else if in.indexLacksUV {
+		return skip("neither the host nor its package index has uv", false)
 	} else if err != nil {
-		// pip reports a failing index like a missing package.
-		return skip("the host could not install uv", !isTrue(pipSettings()["no-index"]))
+		return skip("the host could not install uv", true)
 	}
 	err := in.install()
 	if e, ok := errors.AsType[*uvError](err); ok {
@@ -135,8 +137,8 @@ func (in *installer) installEditables() error {
 	lacksDependencies := false
 	for _, p := range in.local.withRole(packagelist.Editable) {
 		e := "--editable=" + in.urlOf(p)
-		const shared = "--no-build-isolation" // for a setup.py that imports torch
-		if err := in.installOne(p, []string{e}, []string{e, "--no-deps"}, []string{e, shared}, []string{e, shared, "--no-deps"}); err != nil {
+		const unisolated = "--no-build-isolation" // for a setup.py that imports torch
+		if err := in.installOne(p, []string{e}, []string{e, "--no-deps"}, []string{e, unisolated}, []string{e, unisolated, "--no-deps"}); err != nil {
 			return err
 		}
 		_, failed := in.failed[p.Name]
@@ -164,8 +166,9 @@ func (in *installer) buildDependencies() error {
 	return nil
 }
 
-// installWheels installs the local version of every package that has a wheel for this host. This
-// also keeps the dependencies of packages that fail, and later commands prefer installed versions.
+// installWheels installs the local version of every package that has a wheel for this host, without
+// resolving dependencies. A package that fails therefore does not take its dependencies with it.
+// Later commands need no constraints, because uv prefers installed versions.
 func (in *installer) installWheels(packages packagelist.List) error {
 	if len(packages) == 0 {
 		return nil
@@ -175,8 +178,8 @@ func (in *installer) installWheels(packages packagelist.List) error {
 	switch {
 	case !failed:
 		return err
-	case e.ofHost:
-		return err // searching on would wait for a timeout in every command
+	case e.hostWide:
+		return err // each further command would wait for the same timeout
 	case len(packages) == 1:
 		in.failed[packages[0].Name] = e.problem
 		return nil
@@ -215,8 +218,8 @@ func (in *installer) installWithDependencies(packages packagelist.List) error {
 	return inHalves(packages, in.installWithDependencies)
 }
 
-// installOne tries several argument lists. If all fail, it removes the package, which either lacks
-// its dependencies or comes from an earlier build.
+// installOne runs uv pip install with each argument list until one succeeds. If all fail, it
+// uninstalls the package, because any installed copy lacks its dependencies or is from an earlier build.
 func (in *installer) installOne(p packagelist.Package, attempts ...[]string) error {
 	others := slices.DeleteFunc(in.local.withRole(packagelist.Editable), func(e packagelist.Package) bool { return e.Name == p.Name })
 	in.say("  installing %s", p.Pin())
@@ -229,7 +232,7 @@ func (in *installer) installOne(p packagelist.Package, attempts ...[]string) err
 		}
 		first = cmp.Or(first, e)
 		in.failed[p.Name] = problem{first.reason, e.temporary || in.failed[p.Name].temporary}
-		if e.ofHost && p.Role == packagelist.Editable {
+		if e.hostWide && p.Role == packagelist.Editable {
 			break // success with --no-deps would hide the failure
 		}
 	}
@@ -242,8 +245,9 @@ func (in *installer) installOne(p packagelist.Package, attempts ...[]string) err
 	return nil
 }
 
-// pipInstall runs uv pip install. It drops all requirements on the editable projects in omit, and
-// builds that require an editable project get its directory, so uv never looks one up in an index.
+// pipInstall runs uv pip install so that uv never looks up an editable project in an index, where
+// the name may belong to a stranger. An override with an impossible marker drops all requirements on
+// the projects in omit, and a build constraint points build requirements to each project's directory.
 func (in *installer) pipInstall(log io.Writer, omit packagelist.List, args ...string) error {
 	var never, directories []string
 	for _, p := range omit {
@@ -263,7 +267,7 @@ func (in *installer) pipInstall(log io.Writer, omit packagelist.List, args ...st
 		args = append(args, "--"+option, file)
 	}
 	if HasCommands(in.Text) && !callsUV(in.Text) {
-		args = append(args, "--link-mode", "copy") // as with pip, setup may edit installed files in place
+		args = append(args, "--link-mode", "copy") // a setup written for pip may edit installed files, and so uv's cache
 	}
 	return in.uvPip(log, "install", args...)
 }
@@ -332,8 +336,8 @@ func inHalves(packages packagelist.List, install func(packagelist.List) error) e
 	return install(packages[len(packages)/2:])
 }
 
-// quoted marks each line as rc's own, so that an error from which the build recovers is not
-// mistaken for the cause of a later failure.
+// quoted prefixes each line with "rc:". The build recovers from errors in this output, so readers
+// should not take them for errors of the setup or the job.
 type quoted struct {
 	to      io.Writer
 	midLine bool

@@ -52,6 +52,27 @@ func TestLocalPackagesComeFirstAndArePartOfTheKey(t *testing.T) {
 	}
 }
 
+func TestACloneNeverKeepsADroppedPackage(t *testing.T) {
+	h := newPythonHost(t)
+	p := Plan{Text: "true", Project: "p"}
+	h.want(h.command(p, withList("install six==1\n"), showPackages), "six=1 ", "not cached")
+	h.want(h.command(p, withList("install dateutil==1\nconstrain six==1\n"), showPackages), "dateutil=1 six=1 ", "starting from a clone")
+	h.want(h.command(p, withList("install numpy==1\n"), showPackages), "numpy=1 ", "the local packages changed")
+}
+
+func TestEqualVersionsMatchInAnySpelling(t *testing.T) {
+	for versions, want := range map[[2]string]bool{
+		{"1.0.0", "1.0"}: true, {"1", "1.0"}: true, {"2.5.0+cu124", "2.5.0"}: true, {"2024.1", "2024.01"}: true,
+		{"1.0rc1", "1.0.0-RC1"}: true, {"1.0.0.post1", "1.0.post1"}: true,
+		{"1.10", "1.1"}: false, {"10", "1"}: false, {"1.0.1", "1.1"}: false, {"0.1", "1"}: false,
+		{"1.0rc1", "1.0"}: false, {"1.0.post1", "1.0.1"}: false,
+	} {
+		if got := (distribution{version: versions[0]}).matches(packagelist.Package{Version: versions[1]}); got != want {
+			t.Errorf("%q: got %v, want %v", versions, got, want)
+		}
+	}
+}
+
 func TestARecipeWithoutLocalPackagesKeepsItsKey(t *testing.T) {
 	if got, want := (recipe{Text: "true"}).key(), sumOf([]byte(`{"text":"true"}`))[:16]; got != want {
 		t.Errorf("the key is %s, want %s", got, want)
@@ -85,7 +106,7 @@ func TestEveryJobLearnsHowItsPackagesDiffer(t *testing.T) {
 		"unbuildable fork":  {"", unbuildable, "dateutil=1 ", "not installed: six (failed to build)"},
 		"published instead": {"pip install six", unbuildable, "dateutil=1 six=2 ", "published six 2"},
 		"setup's variables": {"BUILD_WITH=torch pip install six", unbuildable, "dateutil=1 six=fork ", ""},
-		"setup fails":       {`[ ! -e "$RC_ENV/has/numpy" ]; pip install six`, withList("install numpy==1\n"), "six=2 ", "because setup failed with them"},
+		"setup fails":       {`[ ! -e "$RC_ENV/has/numpy" ]; pip install six`, withList("install numpy==1\n"), "six=2 ", "because setup failed when they were present"},
 		"invalid list":      {"pip install six", withList("install --pre\n"), "six=2 ", "their list is invalid"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -45,7 +45,7 @@ func copyProject(from *files, dir string) (*project, error) {
 			return fs.SkipDir
 		case !submitted:
 			return nil
-		case name == packagelist.FileName && !info.IsDir(): // it is part of the recipe
+		case name == packagelist.FileName && !info.IsDir(): // the cache key already covers it
 			return nil
 		case info.IsDir():
 			p.dirs[name] = true

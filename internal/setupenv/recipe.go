@@ -28,7 +28,7 @@ type recipe struct {
 	GPU       string            `json:"gpu,omitempty"`
 	Variables map[string]string `json:"variables,omitempty"` // the sums of their values
 	Project   string            `json:"project,omitempty"`
-	Packages  string            `json:"packages,omitempty"` // the sum of the list of local packages
+	Packages  string            `json:"packages,omitempty"` // the hash of the list of local packages
 }
 
 const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"

@@ -49,10 +49,24 @@ func (w *builder) provideUV() error {
 	} else if !virtual {
 		return errors.New("it has neither uv nor Python; ask an operator to install python3-venv")
 	}
-	if err := w.run(installer+"/bin/python", "-I", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "uv"); err != nil {
+	log := filepath.Join(installer, "pip.log")
+	if err := w.run(installer+"/bin/python", "-I", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--log", log, "uv"); err != nil {
+		text, _ := os.ReadFile(log) // without a log, the failure counts as temporary
+		w.indexLacksUV = indexLacksPackage(string(text))
 		return err
 	}
 	return link(installer + "/bin")
+}
+
+// indexLacksPackage reports whether pip's log shows that every index answered, and none had the
+// package. pip's normal output is the same for a missing package and a failing index.
+func indexLacksPackage(log string) bool {
+	for line := range strings.Lines(log) {
+		if strings.Contains(line, "Could not fetch URL") && !strings.Contains(line, ": 404 Client Error") {
+			return false
+		}
+	}
+	return strings.Contains(log, "No matching distribution found")
 }
 
 // pipSettings returns the options of pip install from its files and variables, by names such as index-url.
