@@ -1,20 +1,21 @@
 package e2e
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"rcd/internal/packagelist"
-	"rcd/internal/testing/frameworks"
 )
 
-// localProject returns a git repository with the key local-packages and a real virtual environment,
-// and a function that runs a script in it, in which pip installs into that environment. The host's
-// index has greeting 1.0 and 2.0, through a pip.conf that rc does not see locally, and
-// the wheels in more.
+// localProject returns a git repository with the key local-packages and a real virtual environment.
+// sh runs a script there, in which pip installs into that environment. The host can install greeting
+// 1.0 and 2.0, and the wheels in more. It finds them through a pip.conf that the client does not see.
 func (c *Cluster) localProject(t *testing.T, more ...string) (d *desk, sh func(script string) string) {
 	flags := c.pipFlags(t)
 	wheels := strings.TrimPrefix(flags[len(flags)-1], "PIP_FIND_LINKS=")
@@ -48,17 +49,78 @@ func (c *Cluster) localProject(t *testing.T, more ...string) (d *desk, sh func(s
 
 // uvWheel returns the path of uv's wheel, which hosts need to install local packages.
 func uvWheel(t *testing.T) string {
-	found, err := filepath.Glob(filepath.Join(filepath.Dir(frameworks.Dir(t)), "index", "uv-*.whl"))
-	if len(found) != 1 {
-		t.Fatalf("the wheels of uv are %q, want one; error %v", found, err)
+	wheel := os.Getenv("RC_TEST_UV_WHEEL")
+	if wheel == "" {
+		t.Skip("run pip download uv, and set RC_TEST_UV_WHEEL to the absolute path of the wheel")
 	}
-	return found[0]
+	return wheel
+}
+
+// Builds are slow, so the full tier checks three rules with one of them.
+func TestAJobGetsLocalVersionsForksAndUnlistedPackages(t *testing.T) {
+	t.Parallel()
+	uv := uvWheel(t)
+	d, sh := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t, uv)
+	site := sh("echo .venv/lib/*/site-packages") + "/"
+	for _, name := range []string{"unlisted", "forked"} { // version 1 of each is both installed and published
+		info := name + "-1.dist-info"
+		d.write(site+name+".py", "VERSION = 'published'")
+		d.write(site+info+"/METADATA", "Metadata-Version: 2.1\nName: "+name+"\nVersion: 1\n")
+		d.write(site+info+"/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
+		d.write(site+info+"/RECORD", "")
+		sh("cd " + site + "; " + debianPython + " -m zipfile -c $PIP_FIND_LINKS/" + name + "-1-py3-none-any.whl " + name + ".py " + info)
+	}
+	d.write(site+"forked-1.dist-info/direct_url.json", `{"url": "file://`+d.dir+`/lib", "dir_info": {"editable": true}}`)
+	d.write("lib/pyproject.toml", pyproject(`"setuptools", "wheel"`, "setuptools.build_meta", "[project]\nname = 'forked'\nversion = '1'\n"))
+	d.write("lib/forked.py", "VERSION = 'fork'")
+	d.write("requirements.txt", "greeting\nforked\n")
+	d.prints("1.0 fork published", "", "run", "-n", "--profile", "listed", "--", "python", "-c",
+		"import greeting, forked, unlisted; print(greeting.VERSION, forked.VERSION, unlisted.VERSION)")
 }
 
 func TestTheFirstJobHasAnUnlistedLocalPackage(t *testing.T) {
+	t.Parallel()
 	uv := uvWheel(t)
 	d, _ := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t, uv)
 	d.prints("1.0", "greeting", "run", "-n", "--", "python", "train.py")
+	if os.Geteuid() == 0 { // only root can mount the project at its own path
+		// The job has its own packages, so the mount may hide the local environment in its PATH.
+		d.prints(d.dir, "", "run", "-n", "--env", "PATH="+d.dir+"/.venv/bin:/usr/bin:/bin", "--", "pwd")
+	}
+}
+
+func TestAForkThatFailsToBuildIsNeverTakenFromTheIndex(t *testing.T) {
+	t.Parallel()
+	uv := uvWheel(t)
+	d, sh := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t, uv)
+	project := func(name, buildRequires, code string) {
+		d.write("lib/"+name+"/pyproject.toml", pyproject(`"setuptools", "wheel"`+buildRequires, "setuptools.build_meta", ""))
+		d.write("lib/"+name+"/setup.py", "from setuptools import setup\n"+code)
+		d.write("lib/"+name+"/"+name+".py", "")
+	}
+	project("greeting", "", "import os\nassert 'RC_JOB_ID' not in os.environ\nsetup(name='greeting', version='1.5')")
+	project("app", "", "setup(name='app', version='1', install_requires=['greeting'])")
+	project("plugin", `, "greeting"`, "import greeting\nsetup(name='plugin', version='1')")
+	sh("pip install -e lib/greeting -e lib/app -e lib/plugin")
+	d.prints("['app']", "greeting (failed to build), plugin (failed to build)", "run", "-n", "--", "python", "-c",
+		"from importlib.util import find_spec; print([name for name in ('app', 'greeting', 'plugin') if find_spec(name)])")
+}
+
+func TestAMissingUVIsCachedButAFailingIndexIsNot(t *testing.T) {
+	t.Parallel()
+	var status atomic.Int32
+	index := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }))
+	defer index.Close()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d, _ := c.localProject(t)
+	host := &desk{t: t, dir: c.SharedDir()}
+	host.write("pip/pip.conf", "[global]\nno-index = true\nfind-links = "+index.URL+"\n")
+	run := []string{"run", "-n", "--env", "XDG_CONFIG_DIRS=" + host.dir, "--", "printenv", "RC_JOB_ID"}
+	status.Store(http.StatusBadGateway)
+	d.rc(0, "the host could not install uv", run...)
+	status.Store(http.StatusNotFound)
+	builder := d.rc(0, "neither the host nor its package index has uv", run...)
+	d.rc(0, "has uv (see: rc logs "+builder+")", run...)
 }
 
 func TestTheListOfPackagesNeverReachesTheCheckout(t *testing.T) {
@@ -105,6 +167,7 @@ func TestTheListOfPackagesNeverReachesTheCheckout(t *testing.T) {
 }
 
 func TestAnUnpinnedRequirementGetsItsLocalVersionOrFork(t *testing.T) {
+	t.Parallel()
 	uv := uvWheel(t)
 	d, sh := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t, uv)
 	train := []string{"run", "-n", "--profile", "listed", "--", "python", "train.py"}
