@@ -159,7 +159,7 @@ func (in *installer) buildDependencies() error {
 			continue
 		}
 		err := in.pipInstall(io.Discard, nil, p.Pin(), "--no-deps")
-		if e, failed := errors.AsType[*uvError](err); err != nil && (!failed || e.ofHost) {
+		if e, failed := errors.AsType[*uvError](err); err != nil && (!failed || e.hostWide) {
 			return err
 		}
 	}
