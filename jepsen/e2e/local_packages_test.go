@@ -83,10 +83,23 @@ func TestTheFirstJobHasAnUnlistedLocalPackage(t *testing.T) {
 	uv := uvWheel(t)
 	d, _ := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t, uv)
 	d.prints("1.0", "greeting", "run", "-n", "--", "python", "train.py")
-	if os.Geteuid() == 0 { // only root can mount the project at its own path
-		// The job has its own packages, so the mount may hide the local environment in its PATH.
-		d.prints(d.dir, "", "run", "-n", "--env", "PATH="+d.dir+"/.venv/bin:/usr/bin:/bin", "--", "pwd")
+}
+
+func TestAJobWithLocalPackagesMayHideTheLocalEnvironment(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can mount the project at its own path: run the tests as root")
 	}
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	d.dir = c.SharedDir() // the host sees the local environment
+	d.write(".venv/pyvenv.cfg", "version = 3.12.1\n")
+	d.write(".venv/bin/python", "")
+	d.write(".venv/lib/python3.12/site-packages/six-1.16.0.dist-info/METADATA", "Name: six\nVersion: 1.16.0\n")
+	d.write("train.py", "")
+	run := []string{"run", "-n", "--mirror", "--setup", "# nothing", "--env", c.withoutPython(t) + ":" + d.dir + "/.venv/bin"}
+	d.prints(d.dir, "", append(run, "--local-packages", "--", "/bin/pwd")...)
+	d.rc(0, "would hide the active environment", append(run, "--", "/bin/pwd")...)
 }
 
 func TestAForkThatFailsToBuildIsNeverTakenFromTheIndex(t *testing.T) {
