@@ -85,7 +85,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[model.Dependency]():       "Job Array Any",
 	reflect.TypeFor[model.DeviceLabels]():     "Name Labels",
 	reflect.TypeFor[model.DeviceSpec]():       "Name MaxRuntimeS Declared Detected KeepDetected Begun",
-	reflect.TypeFor[model.Problem]():          "Code Subject SeenMS Posted",
+	reflect.TypeFor[model.Problem]():          "Code Subject SeenMS Posted Hosts",
 	reflect.TypeFor[model.Fault]():            "Device Detail VerifyFailed Check",
 	reflect.TypeFor[model.FetchFault]():       "Job Lease Part Cause",
 	reflect.TypeFor[model.GPUConditions]():    "Name MinMHz MaxMHz SampledS ThrottledS PowerS HeatS HardwareS Outside Outsider",

@@ -271,6 +271,8 @@ func (s *schemas) ofType(t reflect.Type) object {
 		return object{} // any
 	case reflect.TypeFor[[]byte]():
 		return object{"type": "string", "format": "byte"} // in base64
+	case reflect.TypeFor[model.HostList]():
+		return s.of([]string{})
 	}
 	switch t.Kind() {
 	case reflect.Pointer:

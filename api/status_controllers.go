@@ -101,7 +101,7 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 			out = append(out, failedController(p, q))
 		}
 		for _, a := range p.Alarms {
-			key := a.Message
+			key := a.Subject + " " + a.Message
 			if a.Code == wire.AlarmClocks { // deduplicate by code: each controller's measurements differ
 				key = a.Code
 			}
@@ -140,6 +140,7 @@ var ownAlarms = []string{
 func alarmProblem(a wire.Alarm, from wire.RaftPeer, peers []wire.RaftPeer) wire.Problem {
 	id := from.ID
 	p := wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Host: a.Host, Command: cmp.Or(a.Command, alarmCommand(a.Code, id))}
+	p.Headline, p.Subject, p.Hosts = a.Headline, a.Subject, a.Hosts
 	if slices.Contains(ownAlarms, a.Code) {
 		p.Controller = id
 	}

@@ -52,7 +52,9 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 			out.Silent[subject] = true
 		}
 		if !p.Minor() && !v.isCovered(p) {
-			out.Problems = append(out.Problems, model.Problem{Code: p.Code, Subject: subject, Message: p.Message, Command: p.Command})
+			out.Problems = append(out.Problems, model.Problem{
+				Code: p.Code, Subject: subject, Title: p.Headline, Hosts: p.Hosts, Message: p.Message, Command: p.Command,
+			})
 		}
 	}
 	out.Problems = append(out.Problems, v.quarantineFindings(out.Silent)...)
@@ -62,8 +64,8 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 // subjectOf returns what a problem is about, such as a host's name. The value identifies the
 // problem in webhooks, so it must not change while the problem lasts.
 func subjectOf(p wire.Problem) string {
-	if p.Code == wire.AlarmHostDisk { // the alarm's Host is cleared when a second host's disk fills up
-		return ""
+	if p.Subject != "" || p.Code == wire.AlarmHostDisk { // 0.9.0 has one disk alarm, whose Host can change
+		return p.Subject
 	}
 	return cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)
 }

@@ -16,37 +16,47 @@ import (
 	"rcd/wire"
 )
 
-// alarms contains the alarms of this controller, one for each code. Alarms that follow from the
-// lease table are not included, see Controller.allAlarms.
+// alarms contains the alarms of this controller, one for each code and subject. Alarms that follow
+// from the lease table are not included, see Controller.allAlarms.
 type alarms struct {
 	mu  sync.Mutex
-	all map[string]wire.Alarm
+	all map[alarmKey]wire.Alarm
 }
+
+type alarmKey struct{ code, subject string }
+
+func keyOf(alarm wire.Alarm) alarmKey { return alarmKey{alarm.Code, alarm.Subject} }
 
 // raise adds an alarm. If there is one with the same code, its start time is kept.
 func (a *alarms) raise(code string, since time.Time, message string) {
 	a.put(wire.Alarm{Code: code, Since: since, Message: message})
 }
 
-// put is raise for an alarm with further fields.
-func (a *alarms) put(alarm wire.Alarm) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	alarm.Since = alarm.Since.UTC()
-	if old, ok := a.all[alarm.Code]; ok {
-		alarm.Since = old.Since
-	}
-	if a.all == nil {
-		a.all = map[string]wire.Alarm{}
-	}
-	a.all[alarm.Code] = alarm
-}
+// put makes alarm the only one with its code.
+func (a *alarms) put(alarm wire.Alarm) { a.replace(alarm.Code, []wire.Alarm{alarm}) }
 
-// clear removes an alarm.
-func (a *alarms) clear(code string) {
+// clear removes all alarms with a code.
+func (a *alarms) clear(code string) { a.replace(code, nil) }
+
+// replace makes current the only alarms with a code. They must have that code and distinct
+// subjects. Each has its own webhook. An alarm that is already open keeps its start time.
+func (a *alarms) replace(code string, current []wire.Alarm) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.all, code)
+	next := map[alarmKey]wire.Alarm{}
+	for _, alarm := range current {
+		alarm.Since = alarm.Since.UTC()
+		if old, ok := a.all[keyOf(alarm)]; ok {
+			alarm.Since = old.Since
+		}
+		next[keyOf(alarm)] = alarm
+	}
+	for key, alarm := range a.all {
+		if key.code != code {
+			next[key] = alarm
+		}
+	}
+	a.all = next
 }
 
 // beganBy moves the start of later alarms back to now. Until a controller has contact with a leader,
@@ -54,10 +64,10 @@ func (a *alarms) clear(code string) {
 func (a *alarms) beganBy(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for code, alarm := range a.all {
+	for key, alarm := range a.all {
 		if alarm.Since.After(now) {
 			alarm.Since = now.UTC()
-			a.all[code] = alarm
+			a.all[key] = alarm
 		}
 	}
 }
@@ -83,7 +93,7 @@ func (c *Controller) allAlarms() []wire.Alarm {
 		list = append(list, alarm)
 	}
 	slices.SortFunc(list, func(a, b wire.Alarm) int {
-		return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Code, b.Code))
+		return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Code, b.Code), strings.Compare(a.Subject, b.Subject))
 	})
 	return list
 }

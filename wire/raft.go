@@ -3,6 +3,8 @@ package wire
 import (
 	"slices"
 	"time"
+
+	"rcd/model"
 )
 
 // RaftStatus is the response to GET /v1/raft/status: the state of one controller.
@@ -66,6 +68,10 @@ type Alarm struct {
 	Host string `json:"host,omitempty"`
 	// Command, if set, shows more about the alarm.
 	Command string `json:"command,omitempty"`
+	// Headline, Subject and Hosts are as in Problem. Versions up to 0.9.0 report none of them.
+	Headline string         `json:"title,omitempty"`
+	Subject  string         `json:"subject,omitempty"`
+	Hosts    model.HostList `json:"hosts,omitempty"`
 }
 
 // The codes of alarms.

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"rcd/model"
 )
 
 // Status is the response to GET /v1/status: the condition of the cluster as one controller sees it.
@@ -50,6 +52,14 @@ type Problem struct {
 	Since   *time.Time `json:"since,omitempty"`
 	Host    string     `json:"host,omitempty"`    // the host that causes it
 	Devices []string   `json:"devices,omitempty"` // IDs of the devices that cause it
+	// Headline states the condition in a few words, such as "controller c3 is unreachable". Versions
+	// up to 0.9.0 report none, so use Title to display it.
+	Headline string `json:"title,omitempty"`
+	// Subject distinguishes problems with the same code, such as one for each disk. It does not change
+	// while the problem lasts. It is omitted if Controller, Peer, Host or Service already do so.
+	Subject string `json:"subject,omitempty"`
+	// Hosts are all hosts that have the problem. Versions up to 0.9.0 report only Host.
+	Hosts model.HostList `json:"hosts,omitempty"`
 	// Cause is why Devices are out of service or suspect, or the processes that use them outside rc. It is
 	// for display, and equal for devices with the same fault.
 	Cause string `json:"cause,omitempty"`
@@ -82,9 +92,12 @@ type Alternative struct {
 	Command string `json:"command"`
 }
 
-// Title returns the first clause of the message without remarks in parentheses, such as "controller
-// c3 is unreachable". It is for display only.
+// Title returns Headline or, for a problem from an older controller, the first clause of the message
+// without remarks in parentheses. It is for display only.
 func (p Problem) Title() string {
+	if p.Headline != "" {
+		return p.Headline
+	}
 	title := p.Message
 	for {
 		before, rest, _ := strings.Cut(title, " (")

@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = LevelFinalRevocation
+const lastLevel = LevelProblemTitles
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -83,6 +83,7 @@ var fieldLevels = map[string]uint32{
 	"Issuer.ClientSecret": 8,
 	"TokenRevoke.SignOut": 8,
 	"SignIn.Refresh":      8,
+	"Problem.Title":       10, "Problem.Hosts": 10,
 	"TokenCreate.ValidMS": 7, "GroupSet.Add": 7, "GroupSet.Remove": 7, "GroupSet.SetClaim": 7, "GroupSet.Issuer": 7, "GroupSet.Claim": 7,
 	"Resources.GPUs":   4,
 	"JobEnqueue.Again": 4, "Repeat.Number": 4, "Repeat.Array": 4, "Repeat.Failed": 4,

@@ -174,6 +174,10 @@ var additions = levelTable{
 	reportAt(LevelServed, func(b *EpochBegin) bool { return b.Failover != nil }, func(b *EpochBegin) { b.Failover = nil }),
 	reportAt(LevelClockSet, func(b *EpochBegin) bool { return b.LedUntilMS != 0 }, func(b *EpochBegin) { b.LedUntilMS = 0 }),
 
+	// An older cluster must still send webhooks for problems.
+	reportAt(LevelProblemTitles, func(b *ProblemSet) bool { return b.Problem.Title != "" }, func(b *ProblemSet) { b.Problem.Title = "" }),
+	reportAt(LevelProblemTitles, func(b *ProblemSet) bool { return b.Problem.Hosts != "" }, func(b *ProblemSet) { b.Problem.Hosts = "" }),
+
 	// The leader adds the slots when the level has risen, and the host sends its faults again.
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return len(b.Slots) > 0 }, func(b *AgentRegister) { b.Slots = nil }),
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return b.OnlySlots }, func(b *AgentRegister) { b.OnlySlots = false }),

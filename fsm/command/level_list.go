@@ -70,4 +70,9 @@ const (
 
 	// LevelAuditedActions records leadership transfers and volume deletions in the Raft log.
 	LevelAuditedActions = 9
+
+	// Level 10 stores more about the problems of rc status.
+
+	// LevelProblemTitles adds the Title and Hosts of a model.Problem.
+	LevelProblemTitles = 10
 )

@@ -122,7 +122,7 @@ func TestTheHighestRowCountsWhereverItStands(t *testing.T) {
 		}
 		rows.removeAbove(body, lastLevel)
 		for j, row := range rows {
-			removed := j == i && slices.Contains(reports, k)
+			removed := j == i && (slices.Contains(reports, k) || (k == KindProblemSet && row.remove != nil))
 			if b, ok := body.(*JobFinish); ok && b.Used == nil && row.isIn(conditions) {
 				removed = true // with the field that contains it
 			}
@@ -162,5 +162,18 @@ func TestAnOlderClusterGetsAFaultWithoutItsCheck(t *testing.T) {
 	Lower(body, 2)
 	if want := (model.Fault{Detail: "in use"}); len(body.Faults) != 1 || body.Faults[0] != want || faults[0].Check != model.CheckLeftovers {
 		t.Errorf("the body has %v, and the outcome of the caller %v", body.Faults, faults)
+	}
+}
+
+func TestAnOlderClusterGetsAProblemWithoutItsTitleAndHosts(t *testing.T) {
+	old := model.Problem{Code: "host_disk_low", Subject: "box /data", Message: "box's disk is full"}
+	full := old
+	full.Title, full.Hosts = "box's disk is full", model.ListHosts("box")
+	for level, want := range map[uint32]model.Problem{LevelProblems: old, LevelProblemTitles - 1: old, LevelProblemTitles: full} {
+		body := &ProblemSet{Problem: full}
+		Lower(body, level)
+		if body.Problem != want || Level(body) > level {
+			t.Errorf("level %d: got %+v, which needs level %d; want %+v", level, body.Problem, Level(body), want)
+		}
 	}
 }

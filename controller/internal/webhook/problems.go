@@ -96,9 +96,12 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 	return out
 }
 
-// machinesOf returns the names of the controllers and hosts that a problem concerns. If they appear
-// only in the problem's message, it returns every word of the message.
+// machinesOf returns the names of the controllers and hosts that a problem concerns. For a problem
+// that was stored without its hosts, it returns every word that may be such a name.
 func machinesOf(p *model.Problem) []string {
+	if p.Hosts != "" {
+		return p.Hosts.Names()
+	}
 	if p.Subject == "" && strings.HasPrefix(p.Code, "host_") { // an alarm names its hosts only in the message
 		return strings.FieldsFunc(p.Message, func(r rune) bool { return strings.ContainsRune(" ,;:()", r) })
 	}
@@ -119,6 +122,9 @@ func (w *problemWatch) isGone(p *model.Problem) bool {
 func problemSentence(w *model.Webhook) string {
 	p := w.Problem
 	if w.Kind == model.WebhookProblemEnded {
+		if p.Title != "" {
+			return "resolved: " + p.Title
+		}
 		condition, _, _ := strings.Cut(p.Message, "; ") // drop the advice
 		condition, _, _ = strings.Cut(condition, ". ")
 		condition, _, _ = strings.Cut(condition, ", so ") // drop the impact
