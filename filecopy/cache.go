@@ -61,8 +61,8 @@ func (c *cache) add(from *os.File, sum []byte, left int64) {
 	if _, err := c.root.Lstat(name); err == nil {
 		return
 	}
-	size, free := disk(c.root.Name())
-	if info, err := from.Stat(); err != nil || free-info.Size()-left < size/cacheShare {
+	_, spare := cacheSpace(c.root.Name())
+	if info, err := from.Stat(); err != nil || info.Size()+left > spare {
 		return
 	}
 	p, err := openPart(c.root, name)
@@ -79,7 +79,7 @@ func (c *cache) add(from *os.File, sum []byte, left int64) {
 
 // clean deletes old contents, and the oldest ones if the cache is too large.
 func (c *cache) clean(now time.Time) {
-	size, _ := disk(c.root.Name())
+	size, _ := cacheSpace(c.root.Name())
 	c.shrink(now, min(maxCache, size/cacheShare))
 }
 

@@ -47,13 +47,14 @@ func (p *part) flush() error {
 	return nil
 }
 
-// disk returns the size of the file system of a directory, and the free space, in bytes.
-func disk(dir string) (size, free int64) {
-	var s syscall.Statfs_t
-	if err := syscall.Statfs(dir, &s); err != nil {
+// cacheSpace returns the size of the file system of a directory, and how much of it a cache may
+// still fill, in bytes.
+func cacheSpace(dir string) (size, spare int64) {
+	d, err := room.Stat(dir)
+	if err != nil {
 		return math.MaxInt64, math.MaxInt64
 	}
-	return int64(s.Blocks) * int64(s.Bsize), int64(s.Bavail) * int64(s.Bsize)
+	return d.Size.Bytes, d.Free.Bytes - d.Headroom().Bytes
 }
 
 // permissions returns the permissions to send for a file.

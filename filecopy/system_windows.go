@@ -26,7 +26,7 @@ func isPrivate(info fs.FileInfo) bool { return info.Mode().IsRegular() }
 
 func (p *part) flush() error { return nil }
 
-func disk(string) (size, free int64) { return math.MaxInt64, math.MaxInt64 }
+func cacheSpace(string) (size, spare int64) { return math.MaxInt64, math.MaxInt64 }
 
 // permissions makes everything executable, because Windows does not know which files are.
 func permissions(fs.FileInfo) uint32 { return 0o755 }

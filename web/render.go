@@ -232,7 +232,7 @@ func percent(part, whole int64) int64 {
 	if whole <= 0 {
 		return 0
 	}
-	return min((100*part+whole/2)/whole, 100)
+	return min(int64(100*float64(part)/float64(whole)+0.5), 100) // 100*part overflows on the largest shares
 }
 
 // namedLink returns the address of the jobs with a name. Its type keeps shown from changing the name.

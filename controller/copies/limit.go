@@ -6,9 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"rcd/agent/spool"
+	"rcd/internal/room"
 	"rcd/internal/typed"
 )
 
@@ -63,9 +62,6 @@ func watermark(disk int64) int64 { return min(disk/freeShare, leastFree) }
 
 // statDisk returns the size and the free space of the disk that contains a directory.
 func statDisk(dir string) (size, free int64, err error) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(dir, &s); err != nil {
-		return 0, 0, fmt.Errorf("get free space of %q: %w", dir, err)
-	}
-	return int64(s.Blocks) * s.Bsize, int64(s.Bavail) * s.Bsize, nil
+	d, err := room.Stat(dir)
+	return d.Size.Bytes, d.Free.Bytes, err
 }

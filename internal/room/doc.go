@@ -2,5 +2,6 @@
 // file transfers must never use this reserve. A transfer runs as the job's user, so it asks the
 // agent to delete old files when it needs space.
 //
-// Start with Stat in room.go. request.go implements the requests to the agent.
+// Start with Stat in room.go. statfs.go interprets what file systems report, and request.go
+// implements the requests to the agent.
 package room

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
@@ -22,8 +21,10 @@ const (
 	share        = 10
 	// maxReserve limits the reserve of a host. A controller on the same disk stores nothing below it.
 	maxReserve = 2 << 30
-	// unlimited stands for the size or the inodes of a file system that does not report them.
-	unlimited = math.MaxInt64 / 4
+	// maxHeadroom and maxHeadroomFiles limit Headroom. A tenth of a large disk is far more than the
+	// next jobs need.
+	maxHeadroom      = 200 << 30
+	maxHeadroomFiles = 1_000_000
 )
 
 // Block is the usual unit in which file systems allocate space, in bytes.
@@ -68,14 +69,8 @@ func Stat(dir string) (Disk, error) {
 	if err != nil {
 		return Disk{}, fmt.Errorf("get free space of %q: %w", dir, err)
 	}
-	d := Disk{Dir: dir, Device: uint64(file.Dev), Size: Space{unlimited, unlimited}, Free: Space{unlimited, unlimited}}
-	if block := int64(s.Bsize); s.Blocks > 0 {
-		d.Size.Bytes, d.Free.Bytes = int64(s.Blocks)*block, int64(s.Bavail)*block
-	}
-	if s.Files > 0 && s.Files < unlimited {
-		d.Size.Files, d.Free.Files = int64(s.Files), int64(s.Ffree)
-	}
-	return d, nil
+	size, free := countsOf(&s).space()
+	return Disk{Dir: dir, Device: uint64(file.Dev), Size: size, Free: free}, nil
 }
 
 // Reserve returns what Check leaves free.
@@ -88,13 +83,26 @@ func (d Disk) HostReserve() Space {
 	return Space{min(maxReserve, d.Size.Bytes/share), min(reserveFiles, d.Size.Files/share)}
 }
 
+// Headroom returns the free space below which replaceable data, such as caches and environments, is
+// evicted: a tenth of the disk, up to 200 GiB and a million inodes.
+func (d Disk) Headroom() Space {
+	return Space{min(maxHeadroom, d.Size.Bytes/share), min(maxHeadroomFiles, d.Size.Files/share)}
+}
+
 // Comfortable returns the free space below which a host warns. It is at least twice HostReserve, so that
 // even a small disk warns before results are evicted.
 func (d Disk) Comfortable() Space {
-	return Space{max(d.Size.Bytes/share, 2*d.HostReserve().Bytes), 2 * d.HostReserve().Files}
+	return Space{max(d.Headroom().Bytes, 2*d.HostReserve().Bytes), 2 * d.HostReserve().Files}
 }
 
-// HasSize reports whether the file system reports its size in bytes.
+// IsLow reports whether less than Comfortable is free. A full disk is also low.
+func (d Disk) IsLow() bool { return !d.Free.Covers(d.Comfortable()) }
+
+// IsFull reports whether less than Reserve is free, so that Check refuses even an empty file.
+func (d Disk) IsFull() bool { return !d.Free.Covers(d.Reserve()) }
+
+// HasSize reports whether the file system reports its size in bytes. Otherwise Size and Free are
+// placeholders that any need fits into, and must not be displayed or added up.
 func (d Disk) HasSize() bool { return d.Size.Bytes != unlimited }
 
 // Keeping returns the disk with a Reserve of at least that much.

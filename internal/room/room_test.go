@@ -106,3 +106,23 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestALargeDiskIsLowOnlyBelow200GiB(t *testing.T) {
+	for _, c := range []struct {
+		size, free        int64
+		evicts, low, full bool
+	}{
+		{size: 1e15, free: 80e12},
+		{size: 8e12, free: 200 << 30},
+		{size: 8e12, free: 200<<30 - 1, evicts: true, low: true},
+		{size: 1e12, free: 100e9},
+		{size: 1e12, free: 80e9, evicts: true, low: true},
+		{size: 10e9, free: 1.5e9, low: true},
+		{size: 1e15, free: 1 << 20, evicts: true, low: true, full: true},
+	} {
+		d := Disk{Size: Space{c.size, 1e9}, Free: Space{c.free, 5e6}}
+		if evicts := !d.Free.Covers(d.Headroom()); evicts != c.evicts || d.IsLow() != c.low || d.IsFull() != c.full {
+			t.Errorf("%+v: evicts %v, low %v, full %v", c, evicts, d.IsLow(), d.IsFull())
+		}
+	}
+}

@@ -29,8 +29,6 @@ const (
 	sizesWithin = 500 * time.Millisecond
 	// maxCalls limits the concurrent listings of one account, and separately its walks.
 	maxCalls = 4
-	// lowShare is the fraction of a disk's inodes, one in this many, below which a listing calls it low.
-	lowShare = 10
 )
 
 // Home is the home directory of an account.
@@ -153,7 +151,9 @@ func (inv *Inventory) list(ctx context.Context, account Account, userDir string)
 			v.Chosen, _ = ownerOf(home, f.Stored).IsChosen(f.Stored) // Delete reports the error
 			if disk, err := inv.statDisk(volumedir.Resolve(home.Dir, f.Dir)); err == nil {
 				v.Disk = fmt.Sprintf("%d:%d", unix.Major(disk.Device), unix.Minor(disk.Device))
-				l.disks[v.Disk] = wire.VolumeDisk{ID: v.Disk, Bytes: disk.Size.Bytes, FreeBytes: disk.Free.Bytes, Low: isLow(disk)}
+				if disk.HasSize() {
+					l.disks[v.Disk] = wire.VolumeDisk{ID: v.Disk, Bytes: disk.Size.Bytes, FreeBytes: disk.Free.Bytes, Low: isLow(disk)}
+				}
 				l.devices[v.Disk] = disk.Device
 			}
 			l.volumes = append(l.volumes, v)
@@ -189,8 +189,9 @@ func ownerOf(home Home, s volumedir.Stored) volumedir.Owner {
 	return volumedir.Owner{Home: home.Dir, User: s.User()}
 }
 
+// isLow also counts the inodes of Headroom, because volumes can hold millions of files.
 func isLow(disk room.Disk) bool {
-	return !disk.Free.Covers(disk.Comfortable()) || disk.Free.Files < disk.Size.Files/lowShare
+	return disk.IsLow() || !disk.Free.Covers(disk.Headroom())
 }
 
 // List returns the volumes in rc-volumes/userDir of the accounts, or those of all users if userDir

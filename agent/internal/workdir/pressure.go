@@ -18,8 +18,6 @@ import (
 // these.
 
 const (
-	// A host evicts replaceable data to keep 1/wantedShare of a disk free.
-	wantedShare = 10
 	// cacheGrace is how long an unused bundle is retained while the disk's reserve is intact.
 	// Otherwise every job on a disk that stays 90% full would download all its files.
 	cacheGrace = time.Hour
@@ -30,10 +28,6 @@ const (
 	settleTime  = 30 * time.Second
 	settlePause = 100 * time.Millisecond
 )
-
-func wanted(disk room.Disk) room.Space {
-	return room.Space{Bytes: disk.Size.Bytes / wantedShare, Files: disk.Size.Files / wantedShare}
-}
 
 // relief is one eviction pass over one disk. The caller holds Dirs.removing while using it.
 type relief struct {
@@ -290,9 +284,9 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r := d.newRelief(ctx, disk)
 	r.freeFetched(ctx, disk.Comfortable()) // early, because running jobs need space for their output
 	r.freeAnyFetched(ctx, disk.HostReserve())
-	r.freeCache(ctx, wanted(disk), cacheGrace)
+	r.freeCache(ctx, disk.Headroom(), cacheGrace)
 	r.freeCache(ctx, disk.HostReserve(), 0)
-	goal := wanted(disk).Minus(r.cacheSize()) // count the cache as free, since it is the cheapest to evict later
+	goal := disk.Headroom().Minus(r.cacheSize()) // count the cache as free, since it is the cheapest to evict later
 	goal.Bytes = max(goal.Bytes, disk.HostReserve().Bytes)
 	r.freeEnvironments(ctx, goal, environmentGrace)
 	r.freeReclaimable(ctx, goal)

@@ -15,6 +15,7 @@ import (
 	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/internal/exe"
+	"rcd/internal/room"
 )
 
 // want fails unless a line has the status and contains the text, in its text or its fix.
@@ -101,14 +102,15 @@ func TestAnEngineNeedsTheToolkitForNVIDIA(t *testing.T) {
 }
 
 func TestTheLineOfTheDiskNamesWhatFails(t *testing.T) {
-	disk := func(mib uint64) unix.Statfs_t { return unix.Statfs_t{Bsize: 1 << 20, Bavail: mib, Files: 9, Ffree: 9} }
-	noInodes, memory := disk(9000), disk(9000)
-	noInodes.Ffree, memory.Type = 0, unix.TMPFS_MAGIC
-	want(t, "large", diskLine("/d", disk(10240)), OK, "10.0 GiB")
-	want(t, "small", diskLine("/d", disk(500)), Warning, "data_dir")
-	want(t, "full", diskLine("/d", disk(3)), Error, "data_dir")
-	want(t, "no inodes", diskLine("/d", noInodes), Error, "inode")
-	want(t, "tmpfs", diskLine("/d", memory), Warning, "reboot")
+	disk := func(mib, inodes int64) room.Disk {
+		return room.Disk{Dir: "/d", Free: room.Space{Bytes: mib << 20, Files: inodes}}
+	}
+	const ext4 = unix.EXT4_SUPER_MAGIC
+	want(t, "large", diskLine(disk(10240, 9), ext4), OK, "10.0 GiB")
+	want(t, "small", diskLine(disk(500, 9), ext4), Warning, "data_dir")
+	want(t, "full", diskLine(disk(3, 9), ext4), Error, "data_dir")
+	want(t, "no inodes", diskLine(disk(9000, 0), ext4), Error, "inode")
+	want(t, "tmpfs", diskLine(disk(9000, 9), unix.TMPFS_MAGIC), Warning, "reboot")
 
 	h := hostWith(t, config.Config{}, nil)
 	h.config.DataDir = filepath.Join(h.config.DataDir, "not/yet")

@@ -19,6 +19,7 @@ import (
 	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/agent/state"
+	"rcd/internal/room"
 )
 
 func (h *host) cgroups(context.Context) Line {
@@ -168,24 +169,31 @@ func (h *host) disk(context.Context) Line {
 	if err == nil {
 		err = unix.Access(dir, unix.W_OK)
 	}
+	var disk room.Disk
+	if err == nil {
+		disk, err = room.Stat(h.config.DataDir)
+	}
 	if err != nil {
 		return Line{Status: Error, Text: fmt.Sprintf("jobs cannot start: cannot write to %s: %v", dir, err), Fix: "run this command as the agent's user, or set data_dir"}
 	}
-	return diskLine(h.config.DataDir, fs)
+	return diskLine(disk, uint32(fs.Type))
 }
 
-func diskLine(dir string, fs unix.Statfs_t) Line {
-	free := fs.Bavail * uint64(fs.Bsize)
+func diskLine(disk room.Disk, fsType uint32) Line {
+	dir, free := disk.Dir, disk.Free.Bytes
 	text := fmt.Sprintf("%.1f GiB free for %s", float64(free)/(1<<30), dir)
+	if !disk.HasSize() {
+		text = "no size limit reported for " + dir
+	}
 	const more = "free up disk space, or set data_dir to a larger disk"
 	switch {
-	case fs.Files > 0 && fs.Ffree == 0:
+	case disk.Free.Files == 0:
 		return Line{Status: Error, Text: "jobs cannot start: no free inodes for " + dir, Fix: "delete files on that disk"}
 	case free < noSpace:
 		return Line{Status: Error, Text: "jobs lose their logs or fail to start: " + text, Fix: more}
-	case fs.Type == unix.TMPFS_MAGIC:
+	case fsType == unix.TMPFS_MAGIC:
 		return Line{Status: Warning, Text: "a reboot loses job results and credentials: " + dir + " is in memory", Fix: "set data_dir to a local disk"}
-	case fs.Type == unix.NFS_SUPER_MAGIC:
+	case fsType == unix.NFS_SUPER_MAGIC:
 		return Line{Status: Warning, Text: "jobs stall when the file server does: " + dir + " is on NFS", Fix: "set data_dir to a local disk"}
 	case free < lowSpace:
 		return Line{Status: Warning, Text: "logs and copied files may not fit: " + text, Fix: more}
