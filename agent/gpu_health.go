@@ -62,6 +62,16 @@ func (a *agent) jobTrees() (trees []gpu.Tree) {
 	return trees
 }
 
+// noteEnding tells the check for leftovers how the processes of a job have ended.
+func (a *agent) noteEnding(j *job, o model.Outcome) {
+	if j.handle == nil {
+		return
+	}
+	_, err := j.handle.Result()
+	doubtful := err != nil || len(o.Faults) > 0 || o.Origin == model.OriginAgent
+	a.health.JobEnded(j.hardware(), gpu.Ending{Tree: j.handle.Tree(), Container: j.handle.Spec().Image != "", Doubtful: doubtful})
+}
+
 // simulatedUse is the directory in the data directory with the utilisation of simulated devices, which tests
 // set.
 const simulatedUse = "utilisation"

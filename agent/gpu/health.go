@@ -55,6 +55,8 @@ type Health struct {
 	// HasCommand reports whether a job that is no hold runs on a simulated device. nil: none does.
 	HasCommand func(device string) bool
 
+	seesHostPIDs bool // tests replace it
+
 	changed   chan struct{} // capacity 1; see saveSoon
 	saving    sync.Mutex    // guards the file and saveFails; locked before mu
 	saveFails bool
@@ -104,6 +106,7 @@ type state struct {
 func NewHealth(devices *Devices, xids func() map[uint64]probe.Meaning, holders func(device string) []Job) *Health {
 	h := &Health{devices: devices, xids: xids, holders: holders, gpus: map[string]*state{}, meters: map[Job]*meter{}, changed: make(chan struct{}, 1)}
 	h.recordings = map[Job]*recording{}
+	h.seesHostPIDs = probe.SeesHostPIDs()
 	h.lib, _ = devices.Library.(probe.Health)
 	for _, d := range devices.declared {
 		h.names = append(h.names, d.Name)

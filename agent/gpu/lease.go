@@ -38,6 +38,8 @@ type lease struct {
 	Exact bool   `cbor:"8,keyasint"`
 	// Listed: a read has had the list of processes.
 	Listed bool `cbor:"9,keyasint"`
+	// Accounted: no job of the lease has ended that could have left a process behind. See JobEnded.
+	Accounted bool `cbor:"10,keyasint"`
 }
 
 // hasMemory reports whether the queries of the memory have succeeded in a read.
@@ -146,6 +148,7 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	switch {
 	case begins:
 		l = &lease{Examined: err == nil && hasMemory(use), Unowned: unowned(use), Used: use.UsedBytes, Exact: use.Exact}
+		l.Accounted = true
 		if len(holders) > 0 {
 			l.Number = holders[0].Lease
 		}

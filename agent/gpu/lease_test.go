@@ -32,6 +32,8 @@ type bench struct {
 	boot      string
 	stop      func() // ends Run
 
+	inNamespace bool // from the next restart
+
 	lock     sync.Mutex // guards what follows
 	use      probe.Use
 	state    probe.State
@@ -94,6 +96,7 @@ func (b *bench) restart() {
 	h := NewHealth(devices, func() map[uint64]probe.Meaning { return nil }, func(string) (jobs []Job) { b.with(func() { jobs = b.jobs }); return jobs })
 	h.Trees = func() (trees []Tree) { b.with(func() { trees = b.trees }); return trees }
 	h.Stop = func(j Job) { b.with(func() { b.stopped[j] = true }) }
+	h.seesHostPIDs = !b.inNamespace
 	h.Restore(b.boot)
 	for _, j := range b.jobs {
 		h.Adopt(j, gpu0, false)

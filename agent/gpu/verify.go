@@ -37,15 +37,13 @@ const (
 // lease has left something, or which does not respond. Passed lists the device again when the problem is
 // gone.
 func (h *Health) Verify(ctx context.Context, devices []string) map[string]string {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(h.CleanWithin, cleanWithin))
-	defer cancel()
 	problems := map[string]string{}
 	var mu sync.Mutex // guards problems
 	var wait sync.WaitGroup
 	for _, device := range devices {
 		if h.Watches(device) {
 			wait.Go(func() {
-				if left := h.untilClean(ctx, device); left != "" {
+				if left := h.verify(ctx, device); left != "" {
 					mu.Lock()
 					defer mu.Unlock()
 					problems[device] = left
@@ -65,6 +63,21 @@ func (h *Health) Verify(ctx context.Context, devices []string) map[string]string
 		h.save() // before the fault is reported, so that no later agent answers it without this
 	}
 	return problems
+}
+
+// verify returns the problem of one GPU, or "". It disowns processes only after the wait, because the
+// driver also lists those of the job until it has freed their memory.
+func (h *Health) verify(ctx context.Context, device string) (left string) {
+	within := func(limit time.Duration) string {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return h.untilClean(ctx, device)
+	}
+	left = within(cmp.Or(h.CleanWithin, cleanWithin))
+	if left != "" && ctx.Err() == nil && h.disownUnseen(device) {
+		return within(beforeTimeout)
+	}
+	return left
 }
 
 // untilClean checks a GPU until it is clean or ctx ends, and returns what still uses it then.

@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/internal/samepath"
+	"rcd/agent/probe"
 	"rcd/internal/hostenv"
 	"rcd/internal/setupenv"
 	"rcd/model"
@@ -67,6 +68,9 @@ func (s Spec) inDirectory(path string) string {
 func (s Spec) pathNotice(why error) string {
 	if s.Project.Inherited && !s.Project.OuterMounted {
 		return ""
+	}
+	if !probe.SeesHostPIDs() {
+		return "rc: " + oneLine(s.samePath().NoticeInContainer(why)) + "\n"
 	}
 	return "rc: " + oneLine(s.samePath().Notice(why)) + "\n"
 }

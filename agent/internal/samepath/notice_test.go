@@ -18,3 +18,13 @@ func TestEachNoticeEndsWithACure(t *testing.T) {
 		}
 	}
 }
+
+func TestARenterIsNotAskedForThePermissionToMount(t *testing.T) {
+	plan := Plan{Path: "/home/bob/yolo", Directory: "/data/j-1"}
+	if got := plan.NoticeInContainer(RefusedError{errNoRight}); !strings.Contains(got, "mirror: false") || strings.Contains(got, "doctor") {
+		t.Errorf("got %q, want only the advice mirror: false", got)
+	}
+	if other := automounterError("/home"); plan.NoticeInContainer(other) != plan.Notice(other) {
+		t.Errorf("another cause has lost its advice: %q", plan.NoticeInContainer(other))
+	}
+}

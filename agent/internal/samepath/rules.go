@@ -102,3 +102,11 @@ func (p Plan) Notice(why error) string {
 	return fmt.Sprintf("the job cannot run at %s, because %s; it runs at %s, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not be fetched; %s",
 		p.Path, cause, p.Directory, cmp.Or(advice, "try the project in another directory on your machine"))
 }
+
+// NoticeInContainer is Notice for an agent in a container, whose renter cannot grant the permission to mount.
+func (p Plan) NoticeInContainer(why error) string {
+	if !errors.Is(why, errNoRight) {
+		return p.Notice(why)
+	}
+	return fmt.Sprintf("the job cannot run at %s, because the host is a container that may not mount; to hide this warning, set mirror: false in .rc.yaml", p.Path)
+}

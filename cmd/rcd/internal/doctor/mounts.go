@@ -6,9 +6,16 @@ import (
 	"os"
 
 	"rcd/agent"
+	"rcd/agent/probe"
 )
 
-func (h *host) mounts(context.Context) Line { return mountsLine(agent.TryMount(), os.Getuid()) }
+func (h *host) mounts(context.Context) Line {
+	line := mountsLine(agent.TryMount(), os.Getuid())
+	if line.Status == Warning && !probe.SeesHostPIDs() {
+		line.Fix = "in a rented container, set mirror: false in .rc.yaml and use no volumes; otherwise " + line.Fix
+	}
+	return line
+}
 
 func mountsLine(refusal error, uid int) Line {
 	if refusal == nil {

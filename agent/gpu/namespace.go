@@ -1,0 +1,60 @@
+package gpu
+
+import (
+	"maps"
+
+	"rcd/agent/proc"
+)
+
+// In a PID namespace, as in a rented container, the driver lists the host's PIDs, so a job's process
+// looks like any other. The agent can only conclude that a process is not the job's from knowing that
+// all of the job's processes have ended.
+
+// Ending describes a job whose processes should have ended.
+type Ending struct {
+	Tree proc.Target
+	// Container means that an engine ran the job, possibly outside the agent's PID namespace.
+	Container bool
+	// Doubtful means that the job's supervisor has not confirmed the end of all its processes.
+	Doubtful bool
+}
+
+// JobEnded notes whether a job may have left a process on devices. It must be called for each job of a
+// lease before Verify, and may write to disk.
+func (h *Health) JobEnded(devices []string, e Ending) {
+	if h.seesHostPIDs || !h.Watches(devices...) {
+		return
+	}
+	survivors, err := proc.Find(e.Tree)
+	maySurvive := e.Doubtful || err != nil || len(survivors) > 0
+	if !e.Container && !maySurvive {
+		return
+	}
+	h.mu.Lock()
+	for _, device := range devices {
+		if l := h.of(device).lease; l != nil {
+			l.Accounted, h.unsaved = false, true
+		}
+	}
+	h.mu.Unlock()
+	h.save() // a later agent may verify the lease
+}
+
+// disownUnseen counts the processes that the agent could never see as use outside rc, if they cannot be
+// those of the ended lease. It reports whether there were any.
+func (h *Health) disownUnseen(device string) (found bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l := h.of(device).lease
+	if h.seesHostPIDs || l == nil || !l.Accounted {
+		return false
+	}
+	seen := maps.Clone(l.Seen)
+	for pid, whose := range seen {
+		if whose == (owner{Leased: true}) {
+			seen[pid], found = owner{}, true
+		}
+	}
+	l.Seen = seen
+	return found
+}
