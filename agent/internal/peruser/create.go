@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"rcd/internal/durable"
 )
 
@@ -47,12 +49,16 @@ func Ensure(identity string) (*user.User, error) {
 }
 
 // isAbsent reports whether a home directory is known not to exist. If its parent is missing too, the file server
-// may only be down.
+// may only be down. An automounter also reports a dead server as a missing directory.
 func isAbsent(home string) bool {
 	_, err := os.Lstat(home)
-	_, errParent := os.Stat(filepath.Dir(home) + "/.") // the dot triggers an automounter
-	return errors.Is(err, fs.ErrNotExist) && errParent == nil
+	var parent syscall.Statfs_t
+	errParent := statfs(filepath.Dir(home)+"/.", &parent) // the dot triggers an automounter
+	return errors.Is(err, fs.ErrNotExist) && errParent == nil && parent.Type != unix.AUTOFS_SUPER_MAGIC
 }
+
+// statfs is replaced by tests.
+var statfs = syscall.Statfs
 
 // moveToHomeBase completes an account whose home directory could not be created, if the administrator has since
 // chosen another directory for new accounts. Otherwise it returns the failure.
@@ -224,6 +230,10 @@ func (a account) ensureHome(home string) error {
 		if info, err = os.Stat(home); err != nil && failure != nil { // else another job or agent was faster
 			err = failure
 		}
+	}
+	if err != nil && !isAbsent(home) {
+		return fmt.Errorf("create the home directory of the account %q: %w; ask the administrator of the host to check its file server, or, if the account never had files there, to run: usermod --home %s/%[1]s %[1]s",
+			a.name, err, LocalHomes)
 	}
 	if err != nil {
 		return fmt.Errorf("create the home directory of the account %q: %w; ask the administrator of the host to repair that, or to choose a local one: useradd -D -b %s && usermod --home %[3]s/%[1]s %[1]s",
