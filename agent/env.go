@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/config"
+	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/agent/script"
 	"rcd/internal/jobtoken"
@@ -87,6 +89,9 @@ func baseEnvironment(as config.Account, cancel <-chan struct{}) (map[string]stri
 		if v := os.Getenv(name); v != "" {
 			env[name] = v
 		}
+	}
+	if probe.HasWSLDriverDir() && !slices.Contains(filepath.SplitList(env["PATH"]), probe.WSLDriverDir) {
+		env["PATH"] += ":" + probe.WSLDriverDir
 	}
 	if as.Name != "" {
 		env["USER"], env["LOGNAME"] = as.Name, as.Name

@@ -63,7 +63,11 @@ func (f *functions) dlopen() error {
 	library := dl.New(libraryName, dl.RTLD_LAZY|dl.RTLD_GLOBAL)
 	if err := library.Open(); err != nil {
 		// The text of dlerror tells a missing file from one that cannot be loaded.
-		return fmt.Errorf("%w (%s)", errNoLibrary, Text(strings.TrimPrefix(err.Error(), libraryName+": ")))
+		cause := Text(strings.TrimPrefix(err.Error(), libraryName+": "))
+		if HasWSLDriverDir() {
+			return fmt.Errorf("%w: %s is not installed; %s (%s)", ErrNotInstalled, libraryName, WSLLibraryAdvice, cause)
+		}
+		return fmt.Errorf("%w (%s)", errNoLibrary, cause)
 	}
 	f.library, f.found = library, map[string]bool{}
 	return nil

@@ -13,8 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/probe"
 	"rcd/internal/hostenv"
 	"rcd/internal/script"
+	"rcd/model"
 )
 
 // defaultPath is used to find the command if the job's environment has no PATH.
@@ -29,7 +31,8 @@ type finder struct {
 }
 
 // find sets Cwd, and HOME and PATH in Env. The notice has a line for the output of the job if it cannot
-// start in the directory of its client, and one if it cannot use the client's Python environment.
+// enter its home, one if it cannot start in the directory of its client, and one if it cannot use the
+// client's Python environment.
 func (f *finder) find() (notice string, err error) {
 	if f.Env = maps.Clone(f.Env); f.Env == nil {
 		f.Env = map[string]string{}
@@ -37,11 +40,13 @@ func (f *finder) find() (notice string, err error) {
 	home := "/"
 	if f.Home != "" {
 		f.waitFor("home directory " + f.Home)
-		if f.enter(f.Home) == nil {
+		denied := f.enter(f.Home)
+		if denied == nil {
 			home = f.Home
 		}
 		if _, own := f.Env["HOME"]; !own {
 			f.Env["HOME"] = home
+			notice = f.deniedHomeNotice(denied)
 		}
 	}
 	switch {
@@ -55,7 +60,8 @@ func (f *finder) find() (notice string, err error) {
 	case f.ClientCwd != "":
 		f.waitFor("working directory " + f.ClientCwd)
 		if f.Cwd = f.ClientCwd; f.enter(f.Cwd) != nil {
-			f.Cwd, notice = home, fmt.Sprintf("rc: directory %s is not accessible on the host; the job starts in %s\n", f.ClientCwd, home)
+			f.Cwd = home
+			notice += fmt.Sprintf("rc: directory %s is not accessible on the host; the job starts in %s\n", f.ClientCwd, home)
 		}
 	default:
 		f.Cwd = home
@@ -82,6 +88,16 @@ func (f *finder) find() (notice string, err error) {
 		}
 	}
 	return notice, nil
+}
+
+// deniedHomeNotice returns the line for a job that could not enter its home directory, or "". Service
+// accounts such as nobody have none on purpose.
+func (f *finder) deniedHomeNotice(why error) string {
+	hasNone := errors.Is(why, unix.ENOENT) || errors.Is(why, unix.ENOTDIR)
+	if why == nil || hasNone || f.Kind == model.KindCopy {
+		return ""
+	}
+	return fmt.Sprintf("rc: home directory %s is not accessible on the host (%v), so HOME is /; if it needs a Kerberos ticket, which rc does not forward, choose another with --env HOME=DIR\n", f.Home, why)
 }
 
 // dangling reports whether path is a link to a missing file. In a shared home directory, the python of a
@@ -149,7 +165,7 @@ func (f *finder) lookUp() (string, error) {
 // missingAdvice returns what to do about a program that is not in the PATH of the job.
 func (f *finder) missingAdvice(name string) string {
 	ofHost := hostenv.In(f.Env)["PATH"]
-	file := cmp.Or(f.search(name, ofHost), f.search(name, defaultPath))
+	file := cmp.Or(f.search(name, ofHost), f.search(name, defaultPath), f.search(name, probe.WSLDriverDir))
 	switch {
 	case file == "":
 		return cmp.Or(script.StartAdvice(name, f.Cwd), "install it on the host, or give its path")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"rcd/agent"
+	"rcd/agent/probe"
 	"rcd/cmd/rcd/internal/cuda"
 )
 
@@ -32,6 +33,9 @@ func (h *host) findingOf(d agent.JobPreview, r cuda.Report) finding {
 		line = Line{Status: Warning, Text: "not tested: " + r.Text, Fix: "check that every user can run rcd, then run: sudo rcd agent doctor"}
 	case cuda.NoLibrary:
 		line.Fix = "install the driver's package with " + cuda.Library + ", such as libcuda1, libnvidia-compute or nvidia-driver-cuda-libs"
+		if h.exists("dev/dxg") {
+			line.Fix = probe.WSLLibraryAdvice
+		}
 	case cuda.Prohibited:
 		line.Fix = "nvidia-smi -c DEFAULT -i " + cmp.Or(d.Parent, d.UUID)
 	case cuda.WrongGPU:

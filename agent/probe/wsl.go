@@ -1,0 +1,16 @@
+package probe
+
+import "os"
+
+// WSLDriverDir is where WSL2 provides nvidia-smi and the libraries of the Windows driver. WSL2 adds it
+// to the PATH of terminals, but not to that of services, sudo or SSH sessions.
+const WSLDriverDir = "/usr/lib/wsl/lib"
+
+// WSLLibraryAdvice is what to do on WSL2 about a missing library. A Linux driver would hide the right one.
+const WSLLibraryAdvice = "install NVIDIA's driver on Windows, not in WSL, and check that ldconfig -p lists " + WSLDriverDir
+
+// HasWSLDriverDir reports whether WSLDriverDir exists.
+func HasWSLDriverDir() bool {
+	_, err := os.Stat(WSLDriverDir)
+	return err == nil
+}
