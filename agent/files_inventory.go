@@ -118,7 +118,7 @@ func (a *agent) responsiveHome(as config.Account, err error) (*inventory.Home, e
 	case found.State == fileserver.Unresponsive:
 		return nil, proc.ErrNoResponse
 	case found.State == fileserver.Unmounted: // its volumes are unknown, not absent
-		return nil, fmt.Errorf("%s is not mounted; ask an operator to mount it, and try again", found.Point)
+		return nil, fmt.Errorf("%s is not mounted; %s, and try again", found.Point, mountAdvice(found.Point))
 	}
 	return home, nil
 }
@@ -131,7 +131,19 @@ func (a *agent) findableAccount(name string, find func() (config.Account, error)
 	return inventory.Account{
 		Name: name, UserOf: volumeUserOf(a.accounts, name),
 		Find: func() (*inventory.Home, error) { return a.responsiveHome(find()) },
+		FindInBackground: func() (*inventory.Home, error) {
+			as, err := find()
+			if err == nil && a.leavesVolumesAlone(as) {
+				return nil, errors.New("its volumes are on an automounted file system that is not in use")
+			}
+			return a.responsiveHome(as, err)
+		},
 	}
+}
+
+// leavesVolumesAlone reports whether a periodic listing of an account's volumes would disturb an automounter.
+func (a *agent) leavesVolumesAlone(as config.Account) bool {
+	return a.mounts.LeavesAlone(a.ctx, as.User, filepath.Join(cmp.Or(as.Home, "/"), volumedir.Parent))
 }
 
 // volumeUserOf implements inventory.Account.UserOf. configured has the accounts by the value of run_as.

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/config"
 	"rcd/agent/internal/fileserver"
+	"rcd/agent/internal/mounttable"
 	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
 	"rcd/internal/volumedir"
@@ -34,6 +36,7 @@ func (a *agent) checkMounts(j *job, start *wire.StartJob, as config.Account) err
 	if start.Kind == model.KindHold {
 		return nil
 	}
+	a.mounts.NoteJob()
 	ctx, cancel := a.contextOf(j)
 	defer cancel()
 	err := a.checkVolumes(ctx, j, start, as)
@@ -55,8 +58,17 @@ func noResponse(name string) error {
 	return refusedError{fmt.Errorf("%s %w", name, proc.ErrNoResponse), model.RefusalNoResponse}
 }
 
-func notMounted(name string) error {
-	return refusedError{fmt.Errorf("%s is on a file system that is not mounted; ask an operator to mount it; see: rc status", name), model.RefusalDirectory}
+func notMounted(name, point string) error {
+	return refusedError{fmt.Errorf("%s is on a file system that is not mounted; %s; see: rc status", name, mountAdvice(point)), model.RefusalDirectory}
+}
+
+// mountAdvice returns what to do about a mount point that lacks its file system.
+func mountAdvice(point string) string {
+	fstab, _ := os.ReadFile("/etc/fstab") // containers have none
+	if line := mounttable.FstabLine(string(fstab), point); line > 0 {
+		return fmt.Sprintf("ask an operator to mount it, or to remove line %d of /etc/fstab if that is obsolete", line)
+	}
+	return "ask an operator to mount it"
 }
 
 func volumeRequest(v model.Volume, user *proc.User, home string) fileserver.Request {
@@ -81,7 +93,7 @@ func (a *agent) checkVolumes(ctx context.Context, j *job, start *wire.StartJob, 
 		case found.State == fileserver.Unresponsive:
 			return noResponse(name)
 		case found.State == fileserver.Unmounted:
-			return notMounted(name)
+			return notMounted(name, found.Point)
 		case found.Bare:
 			j.mountWarnings = append(j.mountWarnings, fmt.Sprintf(
 				"volume %q is an empty directory on the local disk of %s; if %s should be a share, stop the job and ask an operator to mount it", v.Path, a.config.Host, v.Dir))
@@ -103,7 +115,7 @@ func (a *agent) checkPaths(ctx context.Context, start *wire.StartJob, as config.
 		case found.State == fileserver.Unresponsive:
 			return false, noResponse(p.name)
 		case found.State == fileserver.Unmounted && found.Exists && !p.covered: // the job would use the local disk instead
-			return false, notMounted(p.name)
+			return false, notMounted(p.name, found.Point)
 		}
 		return found.Exists, err
 	}
@@ -161,6 +173,18 @@ func (a *agent) suspectVolumes(j *job, o model.Outcome) {
 	for i, request := range j.volumes {
 		a.mounts.Suspect(request, model.JobVolume{Job: j.job, Index: i})
 	}
+}
+
+// hasJobs reports whether a job has no outcome yet.
+func (a *agent) hasJobs() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, j := range a.jobs {
+		if j.outcome == nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (a *agent) reportMounts(faults model.MountFaults) {

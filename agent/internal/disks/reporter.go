@@ -148,7 +148,7 @@ func (r *Reporter) startMeasurements(ctx context.Context, work *sync.WaitGroup) 
 			continue
 		}
 		p.measuring = true
-		request := fileserver.Request{User: p.User, Path: p.Dir}
+		request := fileserver.Request{User: p.User, Path: p.Dir, Background: p.rank >= r.fixed}
 		work.Go(func() {
 			found, disk := r.host.Measure(ctx, request)
 			r.mu.Lock()

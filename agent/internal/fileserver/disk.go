@@ -16,7 +16,7 @@ type Disk struct {
 }
 
 // Measure is like Check, but reports no fault, because no job needs the path now. The disk is nil if
-// the path is inaccessible, or if its file system is missing or hangs.
+// the path is inaccessible, or if its file system is missing, hangs or is left alone.
 func (m *Monitor) Measure(ctx context.Context, r Request) (Finding, *Disk) {
 	var disk atomic.Pointer[Disk] // a probe that hangs outlives this call
 	found, err := m.run(ctx, &probe{Request: r, disk: &disk})

@@ -36,6 +36,7 @@ const (
 	Unusable           // it does not exist, or the account has no access
 	Unmounted          // it is on the local disk, beneath the mount point of a file system that is not mounted
 	Unresponsive       // it is on a share that hangs or fails, or that the automounter cannot mount
+	LeftAlone          // it was not examined; see Request.Background
 )
 
 // Request is a path to check.
@@ -46,6 +47,9 @@ type Request struct {
 	Access uint32
 	// Shared means that several hosts should have the directory, so Finding.Bare applies.
 	Shared bool
+	// Background means that nobody waits for the path. It is then LeftAlone if the access would trigger an
+	// automounter, or keep an automounted share from expiring on an idle host.
+	Background bool
 }
 
 // Finding describes a path.
@@ -91,6 +95,7 @@ type Monitor struct {
 	accesses map[string]*access   // in progress, by share
 	expected map[string]time.Time // until when a file system is expected at a mount point
 	watches  map[watchKey]*watch
+	lastJob  time.Time // see NoteJob
 }
 
 // New returns a monitor that passes the host's faults to report whenever they may have changed.
@@ -183,11 +188,14 @@ func (m *Monitor) faults() (faults model.MountFaults) {
 	return faults
 }
 
-// Run checks the watched paths until ctx ends.
-func (m *Monitor) Run(ctx context.Context) {
+// Run checks the watched paths until ctx ends. hasJobs reports whether the host is running jobs.
+func (m *Monitor) Run(ctx context.Context, hasJobs func() bool) {
 	for {
 		select {
 		case <-time.After(recheckEvery):
+			if hasJobs() {
+				m.NoteJob()
+			}
 			m.recheck(ctx)
 		case <-ctx.Done():
 			return
@@ -198,11 +206,14 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) recheck(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
+	idle := m.isIdle()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.expected, func(_ string, until time.Time) bool { return time.Now().After(until) })
 	for key, w := range m.watches {
 		request := w.Request
+		// Only an access shows that a file server is back, and jobs may wait for that.
+		request.Background = key.isVolume && idle
 		probes.Go(func() {
 			if found, err := m.probe(ctx, request); err == nil {
 				m.update(key, found)
@@ -221,7 +232,7 @@ func (m *Monitor) update(key watchKey, found Finding) {
 	w.found = found
 	repaired := found.Point == ""
 	if key.isVolume {
-		repaired = found.State == Usable
+		repaired = found.State == Usable || found.State == LeftAlone // the next job finds out
 	}
 	if repaired || time.Since(w.needed) > forgetAfter {
 		delete(m.watches, key)

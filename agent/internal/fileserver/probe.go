@@ -89,6 +89,9 @@ func (p *probe) finish(found Finding) {
 
 func (p *probe) examine() Finding {
 	path, err := p.resolve()
+	if errors.Is(err, errLeftAlone) {
+		return Finding{State: LeftAlone}
+	}
 	found := Finding{Exists: err == nil}
 	if err == nil && p.Access != 0 {
 		found.Automounts = p.table.AutomountsIn(path)
@@ -122,6 +125,9 @@ func (p *probe) unresponsive() Finding {
 func (p *probe) resolve() (string, error) {
 	dir, names, links := "/", strings.Split(p.Path, "/"), 0
 	for len(names) > 0 {
+		if p.Background && p.disturbsAutomounter(filepath.Join(dir, filepath.Join(names...))) {
+			return "", errLeftAlone
+		}
 		entry := filepath.Join(dir, names[0])
 		if names = names[1:]; entry == dir {
 			continue

@@ -42,6 +42,8 @@ type Account struct {
 	Name string
 	// Find returns nil if the host has no such account. It can hang.
 	Find func() (*Home, error)
+	// FindInBackground, if set, replaces Find in Usage. It fails rather than mount a file system.
+	FindInBackground func() (*Home, error)
 	// UserOf returns the user who is responsible for the account's directory rc-volumes/NAME, since a
 	// job can create one with any name. It is nil if users share the account, so that only NAME tells.
 	UserOf func(name string) string

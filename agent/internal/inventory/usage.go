@@ -49,7 +49,11 @@ func (inv *Inventory) Usage(ctx context.Context, more []Account, isLocal func(de
 	var scans sync.WaitGroup
 	for i, name := range names {
 		scans.Go(func() {
-			l := inv.list(ctx, accounts[name], "")
+			account := accounts[name]
+			if account.FindInBackground != nil {
+				account.Find = account.FindInBackground
+			}
+			l := inv.list(ctx, account, "")
 			_, isWatched := watched[name]
 			found[i], failed[i] = inv.usesOf(ctx, name, l, isLocal), isWatched && l.err != nil
 		})

@@ -111,6 +111,13 @@ func (t Table) AutomountsIn(dir string) bool {
 	return t.Containing(dir).IsAutomounter() || slices.ContainsFunc(t.Below(dir), Mount.IsAutomounter)
 }
 
+// IsAutomounted reports whether an automounter has mounted a file system, or one that it is inside.
+func (t Table) IsAutomounted(m Mount) bool {
+	return slices.ContainsFunc(t, func(above Mount) bool {
+		return above.IsAutomounter() && strings.HasPrefix(m.Point+"/", above.Point+"/")
+	})
+}
+
 // ParseFstab returns the mount points in the format of /etc/fstab. The value is false for an entry
 // that is mounted only by hand.
 func ParseFstab(text string) map[string]bool {
@@ -128,4 +135,14 @@ func ParseFstab(text string) map[string]bool {
 		points[filepath.Clean(unescaper.Replace(fields[1]))] = automatic
 	}
 	return points
+}
+
+// FstabLine returns the number of the last line that lists a mount point, counted from 1, or 0.
+func FstabLine(text, point string) (number int) {
+	for i, line := range strings.Split(text, "\n") {
+		if _, listed := ParseFstab(line)[point]; listed {
+			number = i + 1
+		}
+	}
+	return number
 }

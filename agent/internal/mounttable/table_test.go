@@ -69,3 +69,12 @@ files:/c /lazy nfs noauto,x-systemd.automount
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestFstabLinesCountCommentsAndBlanks(t *testing.T) {
+	const text = "#files:/old /data nfs\n\nUUID=1 /data/ ext4 nofail 0 2\nfiles:/b /data/b nfs\n"
+	for point, want := range map[string]int{"/data": 3, "/data/b": 4, "/other": 0} {
+		if got := FstabLine(text, point); got != want {
+			t.Errorf("%s: got line %d, want %d", point, got, want)
+		}
+	}
+}

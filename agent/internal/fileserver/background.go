@@ -1,0 +1,44 @@
+package fileserver
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"rcd/agent/proc"
+)
+
+// idleAfter is how long a host counts as busy after its last job. That is enough for a few measurements
+// of what the job has written.
+const idleAfter = 5 * time.Minute
+
+var errLeftAlone = errors.New("the path is left to the automounter")
+
+// NoteJob records that the host has a job now.
+func (m *Monitor) NoteJob() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lastJob = time.Now()
+}
+
+func (m *Monitor) isIdle() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.lastJob) > idleAfter
+}
+
+// LeavesAlone reports whether periodic work must skip a path; see Request.Background.
+func (m *Monitor) LeavesAlone(ctx context.Context, user *proc.User, path string) bool {
+	found, err := m.probe(ctx, Request{User: user, Path: path, Background: true})
+	return err != nil || found.State == LeftAlone
+}
+
+// disturbsAutomounter decides from the mount table alone, because each lookup of a path restarts the
+// timeout of its automount (Linux, Documentation/filesystems/autofs.rst, "last_used").
+func (p *probe) disturbsAutomounter(path string) bool {
+	mount := p.table.Containing(path)
+	if mount.IsAutomounter() {
+		return true
+	}
+	return !mount.IsLocal() && p.table.IsAutomounted(mount) && p.isIdle()
+}
