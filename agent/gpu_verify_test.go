@@ -138,3 +138,6 @@ func TestADriverThatHangsBlocksNeitherTheAgentNorAJob(t *testing.T) {
 		t.Errorf("neighbour: %+v", o)
 	}
 }
+
+// The mock driver lists PIDs of the tests' own namespace, also if they run in a container.
+func init() { probe.SeesHostPIDs = func() bool { return true } }
