@@ -240,7 +240,8 @@ func (a *app) reportArray(of *wire.Array, code, format string, args ...any) {
 		a.logf(format, args...)
 		return
 	}
-	a.outcome.set(failure.Result{ArrayID: of.ID, State: string(of.State), Code: code, Message: human.Clean(fmt.Sprintf(format, args...))})
+	message := fmt.Sprintf(format, args...)
+	a.outcome.set(failure.Result{ArrayID: of.ID, State: string(of.State), Code: code, Message: human.Clean(message), Next: message})
 }
 
 // reportEnd reports the result of an array that has ended.

@@ -58,6 +58,7 @@ func (a *app) failed(err error) int {
 		f, lines := failure.Of(err), strings.Split(outage.Error(), "\n")
 		if step := a.staleStep(); step != "" && outage.StaleHelps() {
 			f.Hint, lines = f.Hint+" "+step, append(lines, step)
+			f = f.Suggesting(step)
 		}
 		a.report(f, lines...)
 	} else {
@@ -83,11 +84,33 @@ func (a *app) report(f failure.Result, lines ...string) {
 		}
 		return
 	}
-	line, err := json.Marshal(f.Inline())
+	line, err := json.Marshal(a.encodable(f))
 	if err != nil {
-		panic(err) // f contains only strings and a number
+		panic(err) // f contains only plain data
 	}
 	fmt.Fprintf(a.stderr, "%s\n", human.EscapeJSON(line))
+}
+
+// encodable returns f as it is encoded: with its steps as data, and inline in its texts.
+func (a *app) encodable(f failure.Result) failure.Result {
+	for _, step := range f.NextSteps(a.verb) {
+		step.Command = a.withScope(step.Command)
+		f.Steps = append(f.Steps, step.InContext(a.givenContext()))
+	}
+	return f.Inline()
+}
+
+// givenContext returns the value of --context, or "".
+func (a *app) givenContext() string {
+	if a.line == nil {
+		return ""
+	}
+	for _, step := range a.line.Path {
+		if step.Flag != nil && step.Flag.Name == "context" {
+			return a.line.Value(step).String()
+		}
+	}
+	return ""
 }
 
 // verbIn returns the command of a command line.

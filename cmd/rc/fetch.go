@@ -191,6 +191,7 @@ func (a *app) warnOfFetch(warnings, notes []string) {
 		switch {
 		case a.outcome != nil:
 			a.outcome.warn(human.Clean(a.withScope(line)))
+			a.outcome.addSteps(line)
 		case i < len(warnings):
 			a.logf("warning: %s", line)
 		default:

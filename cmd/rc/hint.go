@@ -10,6 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/diagnosis"
+	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/textfmt"
@@ -27,6 +28,7 @@ func (a *app) hint(text string) {
 		a.outcome.mu.Lock()
 		defer a.outcome.mu.Unlock()
 		a.outcome.result.Hint = human.Clean(a.withScope(text))
+		a.outcome.result.Next = textfmt.Steps(failure.Marked(text), failure.Marked(a.outcome.result.Next))
 	}
 }
 

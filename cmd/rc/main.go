@@ -341,7 +341,7 @@ func (a *app) logf(format string, args ...any) {
 func (a *app) logAhead(format string, args ...any) {
 	message := a.withScope(fmt.Sprintf(format, args...))
 	if a.outcome != nil {
-		a.outcome.set(failure.Result{Message: human.Clean(message)})
+		a.outcome.set(failure.Result{Message: human.Clean(message), Next: message})
 		return
 	}
 	text := term.LayOut(a.stderr, message)

@@ -78,7 +78,7 @@ func (a *app) explainArguments(err error) error {
 	}
 	text := a.nameAdvice()
 	if value, found := a.afterShortDevice(); found && a.verb == "run" && a.command == nil && !strings.Contains(value, ":") {
-		text = err.Error() + "; " + detachAdvice // the error can have another cause
+		text = textfmt.StepsInline(err.Error()) + "; " + detachAdvice // the error can have another cause
 	}
 	if text == "" {
 		return err

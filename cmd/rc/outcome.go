@@ -47,6 +47,7 @@ type outcome struct {
 	mu       sync.Mutex     // guards the fields below, because messages also come from the background
 	result   failure.Result // the last message or error
 	warnings []string
+	steps    string // the marked steps of a fetch's warnings
 	advice   []wire.Advice
 }
 
@@ -72,6 +73,13 @@ func (o *outcome) warn(text string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.warnings = append(o.warnings, text)
+}
+
+// addSteps keeps the steps of a message, which later messages do not replace.
+func (o *outcome) addSteps(message string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.steps += failure.Marked(message)
 }
 
 // warn prints a warning, or adds it to the final object.
@@ -117,6 +125,8 @@ func (a *app) finish(code int) error {
 	defer o.mu.Unlock()
 	f := o.result
 	f.Warnings, o.result, o.warnings = o.warnings, failure.Result{}, nil
+	f.Next += o.steps
+	o.steps = ""
 	if f.Code == "" {
 		f.Code = exitNames[code]
 	}
@@ -136,7 +146,7 @@ func (a *app) finish(code int) error {
 	if o.onStderr || code != failure.ExitOK {
 		w = a.stderr
 	}
-	return table.PrintJSON(w, f.Inline(), false)
+	return table.PrintJSON(w, a.encodable(f), false)
 }
 
 // exitNames are the codes of the final object for the exit codes of rc, if neither an error nor the job

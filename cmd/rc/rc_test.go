@@ -117,6 +117,7 @@ func TestScripts(t *testing.T) {
 					ts.Fatalf("usage: exits CODE COMMAND ARGS…")
 				}
 				err := ts.Exec(args[1], args[2:]...)
+				ts.Check(checkPrintedSteps(ts.ReadFile("stderr")))
 				code := 0
 				var exit *exec.ExitError
 				if errors.As(err, &exit) {

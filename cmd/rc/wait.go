@@ -159,7 +159,10 @@ var finalCheckTimeout = time.Second // longer in tests
 // object for programs.
 func (a *app) reportLate(late []failure.Result) error {
 	all := late[0]
+	all.Next = failure.Marked(all.Hint)
+	all.Hint = textfmt.StepsInline(all.Hint)
 	for _, f := range late[1:] {
+		all.Next += failure.Marked(f.Hint)
 		all.Message, all.Hint = all.Message+"; "+f.Message, all.Hint+"; "+textfmt.StepsInline(f.Hint)
 	}
 	if a.forPrograms {

@@ -34,7 +34,8 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 	}
 	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
 	if len(members) == 0 {
-		return "", filecopy.Result{}, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files; see: rc describe %[1]s", id))
+		return "", filecopy.Result{}, failure.WithSteps(failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files; see: rc describe %[1]s", id)),
+			"Show the array: rc describe "+id)
 	}
 	for _, m := range members {
 		if err := checkJobDirectory(filepath.Join(o.To, m.JobID)); err != nil {

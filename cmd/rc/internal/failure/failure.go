@@ -47,9 +47,9 @@ func (e *Usage) Error() string {
 	return e.Text + "; " + e.hint()
 }
 
-func (e *Usage) hint() string {
-	return "see: " + strings.TrimSpace("rc "+e.Verb) + " --help"
-}
+func (e *Usage) hint() string { return "see: " + e.helpCommand() }
+
+func (e *Usage) helpCommand() string { return strings.TrimSpace("rc "+e.Verb) + " --help" }
 
 // State is an error that rc itself finds in the state of the cluster.
 type State struct {
@@ -105,6 +105,12 @@ type Result struct {
 	RetryAfter int64 `json:"retry_after"`
 	// RequestID is the ID of a request for a change, "" for reads.
 	RequestID string `json:"request_id"`
+	// Steps is set just before r is encoded; see NextSteps.
+	Steps []Step `json:"steps,omitempty"`
+	// Next is text with marked steps that Message and Hint lack or have only inline.
+	Next string `json:"-"`
+	// suggested has the marked steps for the kind of error.
+	suggested string
 
 	// Advice is how a job of rc run that has not started could start sooner.
 	Advice []wire.Advice `json:"advice,omitempty"`
@@ -139,6 +145,16 @@ const (
 
 // Of returns an error in the form for programs.
 func Of(err error) Result {
+	r := describe(err)
+	if usage, ok := errors.AsType[*Usage](err); ok {
+		r.suggested = textfmt.Steps("Show the usage: " + usage.helpCommand())
+	}
+	r.suggested = suggested(err, r.Code) + r.suggested
+	return r
+}
+
+// describe is Of without the suggested steps.
+func describe(err error) Result {
 	var (
 		usage   *Usage
 		state   *State

@@ -224,17 +224,21 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 func checkJob(job *wire.Job) error {
 	switch {
 	case job.HeldAfter != "":
-		return failure.NotFound(fmt.Sprintf("hold %s has no results of its own; list those of the failed job: rc files %s", job.ID, job.HeldAfter))
+		return failure.WithSteps(failure.NotFound(fmt.Sprintf("hold %s has no results of its own; list those of the failed job: rc files %s", job.ID, job.HeldAfter)),
+			"List the results of the failed job: rc files "+job.HeldAfter)
 	case job.Kind != "job":
 		return failure.NotFound(fmt.Sprintf("%s is a %s, which has no results; name a job", job.ID, job.Kind))
 	case !describe.HasDirectory(job):
-		return failure.NotFound(fmt.Sprintf("job %s has no job directory, so it has no results; use rc init or --results for future jobs, or copy this job's files with: rc cp --no-clobber %[1]s:PATH .", job.ID))
+		return failure.WithSteps(failure.NotFound(fmt.Sprintf("job %s has no job directory, so it has no results; use rc init or --results for future jobs, or copy this job's files with: rc cp --no-clobber %[1]s:PATH .", job.ID)),
+			"Show how to keep the results of future jobs: rc init --help")
 	case stored.HasRun(job):
 		return nil
 	case client.Terminal(job):
-		return notStarted{failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results; see: rc why %[1]s", job.ID))}
+		return notStarted{failure.WithSteps(failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results; see: rc why %[1]s", job.ID)),
+			"Show the reason: rc why "+job.ID)}
 	}
-	return notStarted{failure.NotFound(fmt.Sprintf("job %s has not started yet, so it has no results; see: rc why %[1]s", job.ID))}
+	return notStarted{failure.WithSteps(failure.NotFound(fmt.Sprintf("job %s has not started yet, so it has no results; see: rc why %[1]s", job.ID)),
+		"Show why it waits: rc why "+job.ID, "Wait for it: rc wait "+job.ID)}
 }
 
 // notStarted is the error for a job or an array that has no results because no program has run.
@@ -259,7 +263,8 @@ func (l *List) finish(q Query) (*List, error) {
 		if advice := describe.OneJobAdvice("files", l.ID, l.path); advice != "" {
 			return nil, failure.NotFound(advice)
 		}
-		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; use a path relative to the job's directory, not a pattern; list all: rc files %[1]s", l.ID, l.path))
+		return nil, failure.WithSteps(failure.NotFound(fmt.Sprintf("%s has no results at %.100q; use a path relative to the job's directory, not a pattern; list all: rc files %[1]s", l.ID, l.path)),
+			"List all results: rc files "+l.ID)
 	}
 	if l.Files == nil {
 		l.Files = []File{} // not null in JSON
@@ -307,7 +312,8 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 		return m.StartedAt == nil && (m.Work == nil || len(m.Work.Hosts) == 0)
 	})
 	if len(members) == 0 {
-		return nil, notStarted{failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id))}
+		return nil, notStarted{failure.WithSteps(failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id)),
+			"Show the array: rc describe "+id)}
 	}
 	l := &List{ID: id, path: q.Path}
 	left := array.Array.Size - len(members)

@@ -270,5 +270,6 @@ func NoArray(id string) error {
 	if !describe.IsArrayID(id) {
 		return nil
 	}
-	return &failure.Usage{Text: fmt.Sprintf("%s is an array, and this command needs a job; list its jobs with rc jobs %[1]s", id)}
+	return failure.WithSteps(&failure.Usage{Text: fmt.Sprintf("%s is an array, and this command needs a job; list its jobs with rc jobs %[1]s", id)},
+		"List its jobs: rc jobs "+id)
 }

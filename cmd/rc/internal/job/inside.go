@@ -134,9 +134,11 @@ func (r *Tracker) holdOnDevice(device string) (string, error) {
 	case len(mine) > 1:
 		return "", &failure.Usage{Text: fmt.Sprintf("%s has several holds in the queue (%s); use the ID of one", device, strings.Join(mine[:min(len(mine), MaxNamed)], ", "))}
 	case holder == "" && r.ForSSH:
-		return "", failure.NotFound(fmt.Sprintf("%s has no hold on %s; reserve the device for the session: rc ssh %s --ttl 1h", r.Submitter, device, device))
+		return "", failure.WithSteps(failure.NotFound(fmt.Sprintf("%s has no hold on %s; reserve the device for the session: rc ssh %s --ttl 1h", r.Submitter, device, device)),
+			"Reserve the device for the session: rc ssh "+textfmt.ShellWord(device)+" --ttl 1h")
 	case holder == "":
-		return "", failure.NotFound(fmt.Sprintf("%s has no hold on %s; reserve the device first: rc hold %s --ttl 1h --reason TEXT", r.Submitter, device, device))
+		return "", failure.WithSteps(failure.NotFound(fmt.Sprintf("%s has no hold on %s; reserve the device first: rc hold %s --ttl 1h --reason TEXT", r.Submitter, device, device)),
+			"Show how to reserve the device: rc hold --help")
 	case holder == r.Submitter:
 		return d.JobID, nil
 	}

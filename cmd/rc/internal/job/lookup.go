@@ -138,9 +138,11 @@ func noSuchDevice(id string, devices []wire.DeviceView) error {
 		return failure.NotFound(fmt.Sprintf("no such device %q; %s", id, advice))
 	}
 	if model.IsSlot(id) {
-		return failure.NotFound(fmt.Sprintf("no such slot %q; list the slots with rc devices --slots", id))
+		return failure.WithSteps(failure.NotFound(fmt.Sprintf("no such slot %q; list the slots with rc devices --slots", id)),
+			"List the slots: rc devices --slots")
 	}
-	return failure.NotFound(fmt.Sprintf("no such device %q%s; list the devices with rc devices", id, human.NearestOf(id, names)))
+	return failure.WithSteps(failure.NotFound(fmt.Sprintf("no such device %q%s; list the devices with rc devices", id, human.NearestOf(id, names))),
+		failure.ListDevices)
 }
 
 // MaxNamed is how many matching IDs a message contains.

@@ -198,7 +198,8 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 			refusal.Message = fmt.Sprintf("no such device in %q; %s", o.DeviceID, describe.RangeAdvice(o.DeviceID))
 		}
 	case needsOnlyImageAndSelector(o) && failure.HasCode(err, failure.CodeNoMatch):
-		return failure.NotFound(fmt.Sprintf("no device matches %s; devices on hosts with Docker or Podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
+		return failure.WithSteps(failure.NotFound(fmt.Sprintf("no device matches %s; devices on hosts with Docker or Podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel)),
+			"List the devices for containers: rc devices --select "+textfmt.ShellWord(model.ContainerLabel))
 	}
 	return err
 }

@@ -118,7 +118,8 @@ func (c Cluster) JobOrMember(ctx context.Context, id string) (*wire.Job, error) 
 		return nil, err
 	}
 	if len(members) == 0 {
-		return nil, failure.NotFound(fmt.Sprintf("the jobs of array %s have expired from the history; see: rc describe %[1]s", id))
+		return nil, failure.WithSteps(failure.NotFound(fmt.Sprintf("the jobs of array %s have expired from the history; see: rc describe %[1]s", id)),
+			"Show the array: rc describe "+id)
 	}
 	return &members[0], nil
 }

@@ -66,6 +66,10 @@ type Answer struct {
 	NextOffset  int64  `json:"next_offset,omitempty" jsonschema:"offset to continue reading from"`
 	SetupFailed bool   `json:"setup_failed,omitempty" jsonschema:"setup failed, so the command never started"`
 
+	// Code and Steps are only in the answer of a call that has failed.
+	Code  string         `json:"code,omitempty" jsonschema:"error code"`
+	Steps []failure.Step `json:"steps,omitempty" jsonschema:"next steps after an error: a shell command, a tool call or only a label"`
+
 	lists   bool     // the message lists all jobs of the user
 	picture *picture // follows the text; or nil
 }
@@ -84,17 +88,20 @@ const maxMessage = 12_000
 // Call calls a tool. It adds to the answer which other jobs of this client are running. progress
 // receives what the tool waits for. Errors contain the next step.
 func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, func(string)) (*Answer, error), in In, progress func(string)) (*Answer, error) {
+	masked := t.secrets.mask.Text // hosts mask only stored output, and not files or the jobs of others
 	if t.err != nil {
-		return nil, errors.New(textfmt.Line(advice(t.err)) + ". Then restart this MCP server")
+		failed := errorFor(t.err, masked)
+		failed.answer.Message = textfmt.Line(advice(t.err)) + ". Then restart this MCP server"
+		failed.answer.Steps = append(failed.answer.Steps, failure.Step{Label: "Then restart this MCP server"})
+		return nil, failed
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(t.ctx, func() { cancel(job.ErrInterrupted) })
 	defer stop()
-	masked := t.secrets.mask.Text // hosts mask only stored output, and not files or the jobs of others
 	a, err := tool(ctx, in, func(message string) { progress(masked(textfmt.StepsInline(message))) })
 	if err != nil {
-		return nil, errors.New(masked(layOut(advice(err))))
+		return nil, errorFor(err, masked)
 	}
 	a.Message, a.Output = layOut(masked(a.Message)), masked(a.Output)
 	if n := len(a.Message) - maxMessage; n > 0 {
@@ -123,6 +130,34 @@ func layOut(message string) string {
 	return textfmt.Lines(strings.Join(lines, "\n"))
 }
 
+// statusStep follows an error about an object that does not exist.
+const statusStep = "List the devices and your jobs: status {}"
+
+// callError is the error of a call, with its structured form.
+type callError struct{ answer Answer }
+
+func (e *callError) Error() string { return e.answer.Message }
+
+// errorFor returns the error that the client receives. masked hides the secrets in a text.
+func errorFor(err error, masked func(string) string) *callError {
+	f := failure.Of(err)
+	steps := failure.StepsOf(f.Message, f.Hint)
+	switch failure.CodeOf(err) {
+	case failure.ExitUsage: // the help of the command line does not describe the tools
+	case failure.ExitNotFound:
+		steps = failure.StepsOf(f.Message, textfmt.Steps(statusStep))
+	default:
+		steps = f.NextSteps("")
+	}
+	for i, step := range steps {
+		whole := fmt.Sprint(step.Label, " ", step.Command, " ", step.Arguments)
+		if masked(whole) != whole { // a masked command would not work
+			steps[i] = failure.Step{Label: masked(step.Label)}
+		}
+	}
+	return &callError{Answer{Message: masked(layOut(advice(err))), Code: f.Code, Steps: steps}}
+}
+
 // advice returns an error with the next step for an agent.
 func advice(err error) string {
 	f := failure.Of(err)
@@ -130,7 +165,7 @@ func advice(err error) string {
 	case failure.ExitUsage:
 		f.Hint = "" // the message contains it
 	case failure.ExitNotFound:
-		f.Hint = "List the devices and your jobs: " + next("status", "")
+		f.Hint = statusStep
 	}
 	if f.Hint != "" && strings.Contains(f.Message, textfmt.Step) {
 		return textfmt.CleanSteps(f.Message) + "\n" + textfmt.CleanSteps(f.Hint)

@@ -62,7 +62,7 @@ func add[In any](server *mcp.Server, t *Tools, name, help string, effects mcp.To
 			}
 		})
 		if err != nil {
-			return nil, nil, err
+			return errorResult(err), nil, nil
 		}
 		return resultOf(a), a, nil
 	})
@@ -75,10 +75,21 @@ func addPicture(server *mcp.Server, t *Tools) {
 	mcp.AddTool(server, about, func(ctx context.Context, _ *mcp.CallToolRequest, in PictureArgs) (*mcp.CallToolResult, any, error) {
 		a, err := Call(ctx, t, t.Picture, in, func(string) {})
 		if err != nil {
-			return nil, nil, err
+			return errorResult(err), nil, nil
 		}
 		return resultOf(a), nil, nil
 	})
+}
+
+// errorResult returns the result of a failed call. Its structured content is an Answer, because some
+// clients check it against the tool's output schema.
+func errorResult(err error) *mcp.CallToolResult {
+	result := &mcp.CallToolResult{}
+	result.SetError(err)
+	if failed, ok := errors.AsType[*callError](err); ok {
+		result.StructuredContent = failed.answer
+	}
+	return result
 }
 
 func resultOf(a *Answer) *mcp.CallToolResult {
@@ -96,9 +107,7 @@ func normalizing(tool string, known map[string]argument) mcp.Middleware {
 			if call, ok := request.(*mcp.CallToolRequest); ok && call.Params != nil && call.Params.Name == tool {
 				exact, err := normalize(known, call.Params.Arguments)
 				if err != nil {
-					refused := &mcp.CallToolResult{}
-					refused.SetError(errors.New(textfmt.Line(err.Error())))
-					return refused, nil
+					return errorResult(&callError{Answer{Message: textfmt.Line(err.Error()), Code: "usage"}}), nil
 				}
 				call.Params.Arguments = exact
 			}

@@ -106,7 +106,7 @@ func (s *Session) stepsToEnd(all uses) (steps string) {
 		}
 		switch {
 		case s.isForeign(u):
-			owners = append(owners, u.Owner)
+			owners = append(owners, textfmt.ShellWord(u.Owner))
 		case u.Job != "":
 			ownJobs = append(ownJobs, u.Job)
 		default:
