@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -105,7 +104,6 @@ func (s Spec) homeNotice(why error) string {
 	if why == nil || s.Project.Inherited {
 		return ""
 	}
-	cause, _, _ := strings.Cut(why.Error(), "; ") // its advice is for the project
-	notice := fmt.Sprintf("cannot mirror your home directory at %s, because %v; use volumes for paths outside the project, and --no-mirror-home to hide this warning", s.Project.Home, cause)
+	notice := fmt.Sprintf("cannot mirror your home directory at %s, because %v; use volumes for paths outside the project, and --no-mirror-home to hide this warning", s.Project.Home, samepath.Cause(why))
 	return "rc: " + oneLine(notice) + "\n"
 }

@@ -9,9 +9,11 @@ import (
 func TestEachNoticeEndsWithACure(t *testing.T) {
 	plan := Plan{Path: "/home/bob/yolo", Directory: "/data/j-1"}
 	for why, cure := range map[error]string{
-		errors.New(automounterError("/home").Error()): "fetched; on your machine, move the project out of /home", // as from the helper
-		RefusedError{errNoRight}:                      "fetched; for the fix, run on the host: rcd agent doctor",
-		Plan{Path: "/usr"}.Check():                    "fetched; try the project in another directory",
+		RefusedError{automounterError("/home")}: "of /home; it runs at",
+		RefusedError{automounterError("/a; b")}: "fetched; on your machine, move the project out of /a; b or",
+		errors.New("mkdir /a; b: denied"):       "because mkdir /a; b: denied; it runs at",
+		RefusedError{errNoRight}:                "fetched; for the fix, run on the host: rcd agent doctor",
+		Plan{Path: "/usr"}.Check():              "fetched; try the project in another directory",
 	} {
 		if got := plan.Notice(why); !strings.Contains(got, cure) {
 			t.Errorf("want %q in %q", cure, got)

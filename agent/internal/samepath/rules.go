@@ -1,7 +1,6 @@
 package samepath
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -86,21 +85,40 @@ func (p Plan) existing() Plan {
 	return p
 }
 
-// automounterError is for a path that needs a new entry in an automounted directory.
-func automounterError(dir string) error {
-	return fmt.Errorf("that would hide the automounter of %s; on your machine, move the project out of %[1]s or into a directory that the host has there, "+
-		"or ask the host's administrator to add yours to the automounter", dir)
+// automounterError is for a path that needs a new entry in this automounted directory.
+type automounterError string
+
+func (dir automounterError) Error() string { return dir.cause() + "; " + dir.advice() }
+
+func (dir automounterError) cause() string {
+	return "that would hide the automounter of " + string(dir)
 }
 
-// Notice returns the line for a job that runs in its own directory, because of an error. It ends with the
-// error's advice, which follows a semicolon as in all messages.
+func (dir automounterError) advice() string {
+	return fmt.Sprintf("on your machine, move the project out of %s or into a directory that the host has there, "+
+		"or ask the host's administrator to add yours to the automounter", string(dir))
+}
+
+// Cause returns the text of an error without its advice, which applies only to the project's path.
+func Cause(why error) string {
+	if dir, ok := errors.AsType[automounterError](why); ok {
+		return dir.cause()
+	}
+	return why.Error()
+}
+
+// Notice returns the line for a job that runs in its own directory, because of an error. It ends with
+// advice.
 func (p Plan) Notice(why error) string {
-	cause, advice, _ := strings.Cut(why.Error(), "; ")
+	advice := "try the project in another directory on your machine"
+	if dir, ok := errors.AsType[automounterError](why); ok {
+		advice = dir.advice()
+	}
 	if errors.Is(why, errNoRight) {
 		advice = "for the fix, run on the host: rcd agent doctor"
 	}
 	return fmt.Sprintf("the job cannot run at %s, because %s; it runs at %s, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not be fetched; %s",
-		p.Path, cause, p.Directory, cmp.Or(advice, "try the project in another directory on your machine"))
+		p.Path, Cause(why), p.Directory, advice)
 }
 
 // NoticeInContainer is Notice for an agent in a container, whose renter cannot grant the permission to mount.

@@ -59,6 +59,8 @@ type report struct {
 	Volume   *VolumeError    `cbor:"4,keyasint,omitempty"` // the cause of Refusal, if it is a volume
 	Outside  []mountedVolume `cbor:"5,keyasint,omitempty"`
 	NoRight  bool            `cbor:"6,keyasint,omitempty"` // Refusal is errNoRight
+	// Automounter is the directory of a Refusal that is an automounterError.
+	Automounter []byte `cbor:"7,keyasint,omitempty"`
 }
 
 // firstClaim is the position of the claims among the files that follow a report.
@@ -162,6 +164,8 @@ func (m *Mount) request(conn *os.File, o order) error {
 		return mounted.Volume
 	case mounted.NoRight:
 		return errNoRight
+	case mounted.Automounter != nil:
+		return automounterError(mounted.Automounter)
 	case mounted.Refusal != nil:
 		return errors.New(string(mounted.Refusal))
 	}
@@ -177,6 +181,20 @@ func (m *Mount) request(conn *os.File, o order) error {
 	m.ReadOnly = append(m.ReadOnly, mounted.ReadOnly...)
 	// The program starts only after this confirmation, so an error above cannot make it run twice.
 	return codec.WriteMessage(conn, report{}, maxOrder)
+}
+
+// refusal returns the report for an order that has failed.
+func (o order) refusal(err error) report {
+	r := report{Refusal: []byte(err.Error())}
+	r.Volume, _ = errors.AsType[*VolumeError](err)
+	if !o.TakesFiles { // a 0.7.0 shim does not know the other fields
+		return r
+	}
+	r.NoRight = errors.Is(err, errNoRight)
+	if dir, ok := errors.AsType[automounterError](err); ok {
+		r.Automounter = []byte(dir)
+	}
+	return r
 }
 
 // Main is the helper. It returns its exit code, unless it becomes the job's program.
@@ -199,9 +217,7 @@ func Main() int {
 		err = cmp.Or(os.Chdir(o.Cwd), dropPrivileges())
 	}
 	if err != nil {
-		volume, _ := errors.AsType[*VolumeError](err)
-		noRight := o.TakesFiles && errors.Is(err, errNoRight)                                                          // a 0.7.0 shim does not know the field
-		_ = codec.WriteMessage(conn, report{Refusal: []byte(err.Error()), Volume: volume, NoRight: noRight}, maxOrder) // silence is a refusal too
+		_ = codec.WriteMessage(conn, o.refusal(err), maxOrder) // silence is a refusal too
 		return 1
 	}
 	if codec.WriteMessage(conn, mounted, maxOrder) != nil || o.handOver(conn, files) != nil {
