@@ -324,7 +324,9 @@ func (r *Tracker) progress(p filecopy.Progress) {
 // cannot store it. It returns an error if the job uses a feature that requires a bundle.
 func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	f := failure.Of(reason)
-	why, remedy, _ := strings.Cut(f.Message, "; ")
+	// A controller's message ends with its own remedy.
+	refusal, refused := errors.AsType[*client.APIError](reason)
+	hasRemedy := refused && refusal.Node != ""
 	advice := ""
 	if r.listed != nil && !errors.Is(reason, client.ErrBundleUnsupported) {
 		advice = r.advisor(o).ForSize(r.listed)
@@ -354,15 +356,20 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "with a relative working directory"
 	}
 	if needs != "" {
-		if errors.Is(reason, client.ErrBundleUnsupported) {
-			remedy = "complete the upgrade of rcd, see: rc version"
-		} else if errors.Is(reason, pack.ErrTooLarge) || remedy == "" {
-			remedy = "exclude large files in .rcignore, or use a volume"
+		text := fmt.Sprintf("a job %s needs its files stored in the cluster, but %s", needs, f.Message)
+		switch {
+		case errors.Is(reason, client.ErrBundleUnsupported):
+			text += "; see: rc version"
+		case !hasRemedy:
+			text += "; exclude large files in .rcignore, or use a volume"
 		}
-		return &failure.State{Exit: failure.ExitUsage, Code: f.Code,
-			Text: WithAdvice(fmt.Sprintf("a job %s needs its files stored in the cluster, but %s; %s", needs, why, remedy), advice)}
+		return &failure.State{Exit: failure.ExitUsage, Code: f.Code, Text: WithAdvice(text, advice)}
 	}
-	text := why + "; the files will be copied once the job is assigned a device, so keep rc running and do not edit them until then"
+	text := f.Message + "; "
+	if hasRemedy {
+		text = f.Message + ". For this job, "
+	}
+	text += "the files will be copied once the job is assigned a device, so keep rc running and do not edit them until then"
 	if o.Retries > 0 {
 		text += "; retries stay on that host"
 	}
