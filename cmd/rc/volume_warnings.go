@@ -52,6 +52,15 @@ func (a *app) inventory(c *client.Client, host string, timeout time.Duration) ([
 	return nil, errNoInventory
 }
 
+// whyUnlisted returns why inventory has failed. It omits the advice to retry or to log in, which would
+// seem to apply to the whole command.
+func whyUnlisted(err error) string {
+	if errors.Is(err, client.ErrForbidden) {
+		return "your token cannot list them"
+	}
+	return failure.Of(err).Message
+}
+
 // volumesOn returns an entry for each of the hosts that exists, even if the request fails.
 func (a *app) volumesOn(c *client.Client, hosts []string, timeout time.Duration) []wire.HostVolumes {
 	only := ""
@@ -61,7 +70,7 @@ func (a *app) volumesOn(c *client.Client, hosts []string, timeout time.Duration)
 	listed, err := a.inventory(c, only, timeout)
 	if err != nil {
 		for _, host := range hosts {
-			listed = append(listed, wire.HostVolumes{Host: host, Message: failure.Text(err)})
+			listed = append(listed, wire.HostVolumes{Host: host, Message: whyUnlisted(err)})
 		}
 	}
 	return slices.DeleteFunc(listed, func(h wire.HostVolumes) bool { return !slices.Contains(hosts, h.Host) })
@@ -78,8 +87,7 @@ func (a *app) warnOfHostVolumes(c *client.Client, host string, timeout time.Dura
 func (a *app) warnOfUserVolumes(c *client.Client, users ...string) {
 	hosts, err := a.inventory(c, "", revokedInventoryTimeout)
 	if err != nil { // the caller may have revoked its own token
-		cause, _, _ := strings.Cut(failure.Text(err), "; ")
-		a.warn("the volumes of " + admin.FirstNames(users) + " are unknown: " + cause + ". Before you delete a Unix account, check its ~/rc-volumes")
+		a.warn("the volumes of " + admin.FirstNames(users) + " are unknown: " + whyUnlisted(err) + ". Before you delete a Unix account, check its ~/rc-volumes")
 		return
 	}
 	a.warnLines(admin.UserVolumeLines(users, hosts))

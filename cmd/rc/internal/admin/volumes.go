@@ -82,14 +82,27 @@ func hostVolumeLines(h wire.HostVolumes, limit int) (lines []string) {
 		if len(h.Volumes) > 0 {
 			which = "other volumes"
 		}
-		cause, _, _ := strings.Cut(h.Message, "; ") // its advice is for rc volume list
-		lines = append(lines, fmt.Sprintf("warning: %s on host %s are unknown: %s", which, h.Host, cause))
+		lines = append(lines, fmt.Sprintf("warning: %s on host %s are unknown: %s", which, h.Host, whyIncomplete(h)))
 	}
 	if len(h.Recorded) > 0 {
 		lines = append(lines, fmt.Sprintf("warning: according to the job history, host %s may have these volumes:", h.Host))
 		lines = append(lines, firstRows(recordedRows(h), limit)...)
 	}
 	return lines
+}
+
+// whyIncomplete returns why a host's inventory is incomplete. The messages for these states end with
+// advice that applies only to rc volume list.
+func whyIncomplete(h wire.HostVolumes) string {
+	switch h.State {
+	case wire.InventoryHostAway:
+		return "the host is unreachable"
+	case wire.InventoryOldAgent:
+		return "the host's agent is too old to list or delete volumes"
+	case wire.InventoryDenied:
+		return "the host belongs to a group that does not allow guests, and this token does not prove who you are"
+	}
+	return h.Message
 }
 
 // storedRows describes the volumes that a host has listed, largest first.

@@ -30,7 +30,7 @@ func TestVolumeWarnings(t *testing.T) {
 		want []string
 	}{
 		"retire an empty host":   {LeavingVolumeLines(empty), nil},
-		"retire an old host":     {LeavingVolumeLines(old), []string{"on host old are unknown: too old\n", "!sudo"}},
+		"retire an old host":     {LeavingVolumeLines(old), []string{"on host old are unknown: the host's agent is too old to list or delete volumes\n", "!sudo"}},
 		"retire lists all":       {LeavingVolumeLines(crowded), []string{"13 volumes:\n  bob's 'box:rc-volumes/bob/yolo/my out' (900 B)", "run0 ", "sudo -u rc-bob tar -C ~rc-bob "}},
 		"retire, shared storage": {LeavingVolumeLines(shared), []string{"ann's box:/scratch (size unknown, used by service qwen, possibly on shared storage)"}},
 		"drain, shared storage":  {DrainedVolumeLines(hosts(shared)), nil},
