@@ -100,9 +100,9 @@ func (a *app) encodable(f failure.Result) failure.Result {
 	return f.Inline()
 }
 
-// givenContext returns the value of --context, or "".
+// givenContext returns the value of --context, or "" if there is none that works.
 func (a *app) givenContext() string {
-	if a.line == nil {
+	if a.line == nil || a.conf.Err != nil {
 		return ""
 	}
 	for _, step := range a.line.Path {

@@ -206,6 +206,7 @@ func (a *app) addFetched(report *fetch.Report) {
 	if a.outcome == nil {
 		return
 	}
+	a.outcome.addSteps(report.CompareSteps())
 	all := report.Fetched
 	if earlier := a.outcome.fetched; earlier != nil {
 		all.Written = slices.Concat(earlier.Written, all.Written)

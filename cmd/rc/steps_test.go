@@ -13,7 +13,6 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/login"
 	"rcd/wire"
 )
 
@@ -77,14 +76,13 @@ func TestCommonErrorsHaveValidSteps(t *testing.T) {
 	}
 	for _, code := range strings.Fields(`unknown_device device_not_found runtime_above_ceiling bad_selector no_matching_device
 		no_device_available device_busy queue_full hold_ended hold_waiting hold_full host_silent unknown_setting above_max
-		host_of_group feature_not_supported bundle_unsupported unauthorized forbidden not_job_owner disk_full`) {
+		host_of_group feature_not_supported bundle_unsupported not_changeable unauthorized forbidden not_job_owner disk_full`) {
 		check("run", &client.APIError{Node: "c1", Code: code})
 	}
 	for _, code := range []string{wire.CodeOverloaded, wire.CodeNoLeader, wire.CodeNotReady, wire.CodeNotInCluster, wire.CodeHalted} {
 		check("run", &client.OutageError{Failures: []client.Failure{{Err: &client.APIError{Status: 503, Code: code}}}})
 	}
 	check("run", &client.OutageError{Unknown: true})
-	check("run", login.ErrNoCluster)
 	check("run", failure.Busy("no GPU is free"))
 	for verb := range verbs(t) {
 		check(verb, &failure.Usage{Verb: verb})

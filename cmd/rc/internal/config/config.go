@@ -49,7 +49,7 @@ func Load(flag string, env func(string) string, stderr io.Writer) Config {
 	case errors.As(c.Err, new(login.PinError)):
 		c.Err = &failure.Usage{Text: c.Err.Error(), Verb: "context"}
 	case errors.As(c.Err, new(login.NoContextError)):
-		c.Err = failure.NotFound(human.Clean(c.Err.Error()))
+		c.Err = failure.WithSteps(failure.NotFound(human.Clean(c.Err.Error())), failure.ListContexts)
 	case errors.As(c.Err, new(login.ForeignError)):
 		c.Err = failure.Forbidden(human.Clean(c.Err.Error()))
 	}

@@ -82,7 +82,7 @@ var syntax = sync.OnceValue(func() stepSyntax {
 	const (
 		quoted = `'[^']*'|\\'`
 		word   = `(?:[\pL\p{Nd}_+=.,:/@%~-]|` + quoted + `)+`
-		simple = `(?:rc|rm|mv|mkdir|echo|printf|git)(?: >>| ` + word + `)+`
+		simple = `(?:rc|rm|mv|mkdir|echo|printf|git|diff)(?: >>| ` + word + `)+`
 	)
 	return stepSyntax{
 		simple:      regexp.MustCompile(simple),

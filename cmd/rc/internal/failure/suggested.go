@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/internal/login"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -15,15 +14,16 @@ import (
 
 // Steps that several errors have.
 const (
-	ListJobs    = "List the jobs: rc jobs"
-	ListDevices = "List the devices: rc devices"
-	ShowQueue   = "Show the running and queued jobs: rc ps"
-	listHosts   = "List the hosts: rc hosts"
-	listPeers   = "Show the state of the controllers: rc raft peers"
-	showStatus  = "Show the state of the cluster: rc status"
-	showLogin   = "Show how to log in: rc login --help"
-	showSelf    = "Show your submitter name and role: rc whoami"
-	showVersion = "Show which versions need an upgrade: rc version"
+	ListJobs     = "List the jobs: rc jobs"
+	ListDevices  = "List the devices: rc devices"
+	ShowQueue    = "Show the running and queued jobs: rc ps"
+	ListContexts = "List the contexts: rc context list"
+	listHosts    = "List the hosts: rc hosts"
+	listPeers    = "Show the state of the controllers: rc raft peers"
+	showStatus   = "Show the state of the cluster: rc status"
+	showLogin    = "Show how to log in: rc login --help"
+	showSelf     = "Show your submitter name and role: rc whoami"
+	showVersion  = "Show which versions need an upgrade: rc version"
 )
 
 // stepsByCode has the steps after rejections and outages. It includes codes of package fsm.
@@ -39,6 +39,7 @@ var stepsByCode = map[string][]string{
 	"hold_ended":               {ShowQueue},
 	"hold_waiting":             {ShowQueue},
 	"hold_full":                {ShowQueue},
+	"not_changeable":           {"Show how to give a running job more time: rc extend --help"},
 	"host_silent":              {listHosts},
 	"unknown_setting":          {"List the settings: rc settings"},
 	"above_max":                {"Show the GPU limits: rc quota"},
@@ -68,7 +69,8 @@ var listsByVerb = map[string][]string{
 	"issuer":   {"List the issuers: rc issuer"},
 	"quota":    {"List the quotas: rc quota"},
 	"settings": {"List the settings: rc settings"},
-	"context":  {"List the contexts: rc context list"},
+	"context":  {ListContexts},
+	"logout":   {ListContexts},
 	"raft":     {listPeers},
 	"drain":    {listHosts},
 	"undrain":  {listHosts},
@@ -83,9 +85,6 @@ var listsByVerb = map[string][]string{
 func suggested(err error, code string) string {
 	if own, ok := errors.AsType[*errorWithSteps](err); ok {
 		return own.steps
-	}
-	if errors.Is(err, login.ErrNoCluster) {
-		return textfmt.Steps(showLogin)
 	}
 	if outage, ok := errors.AsType[*client.OutageError](err); ok {
 		switch {
