@@ -257,6 +257,9 @@ type DeviceView struct {
 	ElapsedSeconds        int64    `json:"elapsed_seconds"`
 	HeartbeatAgeSeconds   int64    `json:"heartbeat_age_seconds"`
 	OldestLabelAgeSeconds *int64   `json:"oldest_label_age_seconds,omitempty"`
+	// LastContactUnknown is set if the host may have been in contact long after
+	// Device.LastHeartbeatAt. HeartbeatAgeSeconds is then only an upper bound.
+	LastContactUnknown bool `json:"last_contact_unknown,omitempty"`
 	// QuarantineReason is for display: the detail or, without one, the category.
 	QuarantineReason string `json:"quarantine_reason,omitempty"`
 	// QuarantineCause is QuarantineReason without what differs between GPUs with the same fault.
@@ -318,6 +321,8 @@ type JobView struct {
 	// NoContactSince is set while the host of the job is not in contact. The job may still run
 	// there.
 	NoContactSince *time.Time `json:"no_contact_since,omitempty"`
+	// LastContactUnknown is set if the contact may have been lost long before NoContactSince.
+	LastContactUnknown bool `json:"last_contact_unknown,omitempty"`
 	// RetryAt is until when a job whose files follow it waits for a host that is not in contact. It then returns
 	// to the queue without the work that only this host has.
 	RetryAt *time.Time `json:"retry_at,omitempty"`

@@ -10,6 +10,9 @@ type Host struct {
 	State         HostState `json:"state"`
 	Version       string    `json:"version"` // of its agent; "" if the host has no device or an older agent
 	LastContactAt time.Time `json:"last_contact_at"`
+	// LastContactUnknown is set if the host may have been in contact long after LastContactAt. This
+	// happens when the controllers that knew the time have restarted.
+	LastContactUnknown bool `json:"last_contact_unknown,omitempty"`
 	// Through is set if the host cannot connect to the leader directly. It names the controller
 	// that forwards the agent's connections.
 	Through string `json:"through,omitempty"`

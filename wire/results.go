@@ -124,6 +124,9 @@ type HostResults struct {
 	// Unchanged is set if the job has finished without writing any result file. A job that ran with
 	// --mirror must also not have deleted any file. Older hosts never set it.
 	Unchanged bool `cbor:"841,keyasint,omitempty" json:"unchanged,omitempty"`
+	// Fetched is set if the owner has downloaded everything that the job wrote, and the files have
+	// not changed since. Older hosts never set it.
+	Fetched bool `cbor:"842,keyasint,omitempty" json:"fetched,omitempty"`
 }
 
 // ProtectedResults is the size of the files that a host keeps for an unsuccessful job even if its
