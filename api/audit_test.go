@@ -124,6 +124,7 @@ func TestEveryRouteThatChangesSomethingIsAudited(t *testing.T) {
 				if last := changes[len(changes)-1]; len(changes) != 3 || brief(last) != want || last.RequestID != "mine" {
 					t.Errorf("%d changes, the last is %s, want %s", len(changes), brief(last), want)
 				}
+				n.wantAuthorInLog(changes[len(changes)-1])
 			})
 		})
 	}

@@ -169,12 +169,36 @@ func logTime(at time.Time) string {
 
 // summary returns the fields of a command that are set, in one line.
 func summary(cmd command.Command) string {
-	text := oneLine(shownFields(reflect.ValueOf(cmd.Body).Elem()), maxSummary)
+	text := oneLine(fieldsWithAuthor(cmd), maxSummary)
 	if cmd.Request.ID != "" {
 		_, id, _ := strings.Cut(cmd.Request.ID, ":") // without the prefix of this package
 		text += " request=" + oneLine(id, maxShownID)
 	}
 	return text
+}
+
+// fieldsWithAuthor returns the fields of a command. Unless they show who requested it, they follow
+// by=NAME, which comes first because terminals cut off long lines.
+func fieldsWithAuthor(cmd command.Command) string {
+	body := reflect.ValueOf(cmd.Body).Elem()
+	if cmd.Caller.Name == "" && cmd.Caller.Role != model.RoleAdmin {
+		return shownFields(body)
+	}
+	author := cmd.Caller.Name
+	switch b := cmd.Body.(type) {
+	case *command.JobEnqueue, *command.ServiceSet: // they have a submitter
+		return shownFields(body)
+	case *command.TokenCreate: // its own field is too far to the right
+		rest := *b
+		author, rest.By = cmp.Or(author, b.By), ""
+		body = reflect.ValueOf(rest)
+	}
+	fields := shownFields(body)
+	by := body.FieldByName("By")
+	if by.IsValid() && by.String() != "" && by.String() == cmp.Or(author, by.String()) {
+		return fields
+	}
+	return strings.TrimSpace("by=" + shown("By", reflect.ValueOf(cmp.Or(author, "unnamed admin"))) + " " + fields)
 }
 
 // shownFields returns the fields of a struct that are set, as name=value. See publicFields.
