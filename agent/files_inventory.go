@@ -58,7 +58,7 @@ func (a *agent) deleteVolume(ctx context.Context, order wire.VolumesOrder, userD
 	at := slices.IndexFunc(accounts, func(account inventory.Account) bool { return account.Name == order.DeleteAccount })
 	s, ok := volumedir.ParseStored(order.DeleteDir)
 	if !ok || at < 0 || (!order.AllUsers && s.UserDir() != userDir) {
-		return wire.VolumeDeletion{State: wire.DeletionFailed, Message: "you have no volumes in that account. See: rc volume list --all"}
+		return wire.VolumeDeletion{State: wire.DeletionFailed, Message: "you have no volumes in that account. See: rc volume list --all", Refused: true}
 	}
 	deletion := a.inventory.Delete(ctx, accounts[at], s)
 	if deletion.State == wire.DeletionDone {

@@ -45,8 +45,12 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		return here, nil
 	}
 	if open.Delete != nil {
+		outcome := wire.HostResults{State: wire.DeletionDone, Bytes: 1500}
+		if n.resultsInUse.Load() {
+			outcome = wire.HostResults{State: wire.DeletionInUse}
+		}
 		go func() {
-			_ = wire.WriteFrame(there, wire.HostResultsFrame(wire.HostResults{State: wire.DeletionDone, Bytes: 1500}))
+			_ = wire.WriteFrame(there, wire.HostResultsFrame(outcome))
 		}()
 		return here, nil
 	}

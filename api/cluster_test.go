@@ -98,6 +98,7 @@ type node struct {
 	tokenInURL atomic.Bool
 
 	fetchedOrder atomic.Pointer[wire.FetchedOrder] // the last one that a host received
+	resultsInUse atomic.Bool                       // the host refuses to delete results
 }
 
 func newCluster(t *testing.T, ids ...string) *cluster {

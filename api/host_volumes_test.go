@@ -36,7 +36,19 @@ func clearingOf(path string) string {
 // the listing's Message for tests to check.
 func serveVolumes(conn net.Conn, order wire.VolumesOrder) {
 	if order.DeleteDir != "" {
-		_ = wire.WriteFrame(conn, wire.VolumesFrame(wire.VolumesReply{Deletion: wire.VolumeDeletion{State: wire.DeletionDone}}))
+		outcome := wire.VolumeDeletion{State: wire.DeletionDone}
+		switch strings.TrimPrefix(order.DeleteDir, annsVolume) {
+		case "-refused":
+			outcome = wire.VolumeDeletion{State: wire.DeletionFailed, Refused: true}
+		case "-failed":
+			outcome.State = wire.DeletionFailed
+		case "-absent":
+			outcome.State = wire.DeletionNothing
+		case "-unanswered":
+			_ = conn.Close()
+			return
+		}
+		_ = wire.WriteFrame(conn, wire.VolumesFrame(wire.VolumesReply{Deletion: outcome}))
 		return
 	}
 	at := time.Unix(1e9, 0)
@@ -251,5 +263,18 @@ func TestJobsRevealTheVolumesThatAHostCannotList(t *testing.T) {
 
 		complete := &wire.HostVolumes{State: wire.InventoryComplete}
 		wantSame(t, unlisted([]wire.RecordedVolume{{Dir: deleted}, {Dir: "/models"}}, complete), []wire.RecordedVolume{{Dir: "/models"}})
+	})
+}
+
+func TestOnlyADeletionThatMayHaveRemovedFilesIsAudited(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		c.auditActions()
+		for suffix, want := range map[string]bool{"-done": true, "-failed": true, "-unanswered": true, "-refused": false, "-absent": false, "-away": false} {
+			c.nodes["c1"].detached.Store(suffix == "-away")
+			n.wants(200, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume+suffix))
+			if got := strings.Contains(n.auditedAs("volume.delete"), suffix); got != want {
+				t.Errorf("%s: audited %t, want %t", suffix, got, want)
+			}
+		}
 	})
 }

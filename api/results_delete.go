@@ -65,10 +65,6 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 		if purged, err = s.purge(ctx, c, ranks, by); err != nil {
 			return nil, err
 		}
-	} else if err := s.recordDeletion(ctx, v, c, &command.ResultsDelete{Job: job.Number, By: by}); errors.Is(err, raftnode.ErrNotLeader) {
-		return nil, err
-	} else if err != nil {
-		s.Logger.Warn("the deletion is missing from the audit log", "job", job.Number, "err", err)
 	}
 	// Contact the hosts concurrently. Unreachable hosts and old agents are reported in the response
 	// and do not fail the request.
@@ -95,6 +91,14 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	requests.Wait()
 	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err
+	}
+	refused := func(h wire.HostDeletion) bool { return h.State == wire.DeletionInUse }
+	allRefused := len(out.Hosts) > 0 && len(slices.DeleteFunc(slices.Clone(out.Hosts), refused)) == 0
+	if !in.Purge && !allRefused {
+		// The deletion cannot be undone, so neither a disconnected client nor an error changes the outcome.
+		if err := s.recordDeletion(context.WithoutCancel(ctx), v, c, &command.ResultsDelete{Job: job.Number, By: by}); err != nil {
+			s.Logger.Warn("the deletion is missing from the audit log", "job", job.Number, "err", err)
+		}
 	}
 	return out, nil
 }

@@ -53,6 +53,9 @@ func TestADeletionIsAuditedOnceForEachCaller(t *testing.T) {
 		n.wants(200, "POST", path, adminToken, `{"submitter":"early"}`)
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelResultsDelete})
 		c.must(&command.FeatureRaise{Level: command.LevelResultsDelete})
+		c.nodes["c1"].resultsInUse.Store(true)
+		n.wants(200, "POST", path, adminToken, `{"submitter":"refused"}`)
+		c.nodes["c1"].resultsInUse.Store(false)
 		for range 2 {
 			n.wants(200, "POST", path, clientToken, `{"submitter":"ann@box"}`)
 			n.wants(200, "POST", path, adminToken, `{"submitter":"root"}`)

@@ -69,22 +69,33 @@ func (s Stored) whileDeleting() Stored {
 	return Stored{Dir: path.Join(path.Dir(s.Dir), "."+path.Base(s.Volume)+deletingSuffix), Kind: Deleting, Volume: s.Volume}
 }
 
+// refusal is an error that has left the directory as it was.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
+// IsRefusal reports whether an error of Remove occurred before it changed the volume.
+func IsRefusal(err error) bool {
+	_, ok := errors.AsType[refusal](err)
+	return ok
+}
+
 func (o Owner) removeDir(ctx context.Context, s Stored) error {
 	project, err := o.openDeletable(ctx, s, ".")
 	if err != nil {
-		return err
+		return refusal{err}
 	}
 	defer project.close()
 	name := path.Base(s.Dir)
 	unlock, err := project.lock(name)
 	if err != nil {
-		return err
+		return refusal{err}
 	}
 	defer unlock()
 	unlockSync := func() {}
 	if s.Kind == Live {
 		if unlockSync, err = project.lockSync(name); err != nil {
-			return err
+			return refusal{err}
 		}
 		defer unlockSync()
 	}

@@ -199,6 +199,9 @@ func TestADeletionNeverEntersAMount(t *testing.T) {
 				t.Errorf("a mount at %q: got %v, want a refusal", point, err)
 			}
 		}
+		if err := o.Remove(t.Context(), s); !IsRefusal(err) {
+			t.Errorf("a mount at %q: %v does not count as a refusal", point, err)
+		}
 		if point == "out/run" {
 			if size, _ := o.Measure(t.Context(), s); size.Files != 1 {
 				t.Errorf("measured %d files, want only the one outside the mount", size.Files)

@@ -35,12 +35,13 @@ func (inv *Inventory) Delete(ctx context.Context, account Account, s volumedir.S
 	if err == nil && home == nil {
 		err = fs.ErrNotExist
 	}
+	refused := err != nil
 	if err == nil {
 		d, forget := inv.startDeletion(account.Name, *home, s)
 		select {
 		case <-d.done:
 			forget()
-			err = d.err
+			err, refused = d.err, volumedir.IsRefusal(d.err)
 		case <-ctx.Done():
 			return wire.VolumeDeletion{State: wire.DeletionRunning}
 		}
@@ -51,7 +52,7 @@ func (inv *Inventory) Delete(ctx context.Context, account Account, s volumedir.S
 	case errors.Is(err, fs.ErrNotExist):
 		return wire.VolumeDeletion{State: wire.DeletionNothing}
 	}
-	return wire.VolumeDeletion{State: wire.DeletionFailed, Message: describe(account, err)}
+	return wire.VolumeDeletion{State: wire.DeletionFailed, Message: describe(account, err), Refused: refused}
 }
 
 // startDeletion returns the deletion of a directory, which it starts if there is none. After

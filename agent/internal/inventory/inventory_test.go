@@ -174,7 +174,7 @@ func TestALongDeletionReportsItsFailure(t *testing.T) {
 		first := h.Delete(t.Context(), h.account, storedOut)
 		time.Sleep(5 * time.Second)
 		second := h.Delete(t.Context(), h.account, storedOut)
-		if first.State != wire.DeletionRunning || second.State != wire.DeletionFailed || calls.Load() != 1 {
+		if first.State != wire.DeletionRunning || second.State != wire.DeletionFailed || second.Refused || calls.Load() != 1 {
 			t.Errorf("got %+v and %+v from %d deletions", first, second, calls.Load())
 		}
 	})
@@ -186,7 +186,7 @@ func TestAChosenDirectoryIsNeverDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 		deletion := h.Delete(t.Context(), h.account, storedOut)
-		if got := h.listing(); deletion.State != wire.DeletionFailed || len(got.Volumes) != 1 || !got.Volumes[0].Chosen {
+		if got := h.listing(); deletion.State != wire.DeletionFailed || !deletion.Refused || len(got.Volumes) != 1 || !got.Volumes[0].Chosen {
 			t.Errorf("got %+v, and then %+v", deletion, got)
 		}
 	})
