@@ -42,6 +42,8 @@ func TestAJobIsUnchangedOnlyIfAllItsHostsSaySo(t *testing.T) {
 		}
 		size := fetchAs[wire.HostResults](n, viewerToken, "GET", "/v1/jobs/j-4/results/size", "")
 		wantSame(t, size.Unchanged, true)
+		wantSame(t, size.Fetched, true)
+		wantSame(t, sumOfSizes([]wire.HostResults{{}, size}).Fetched, false)
 		wantSame(t, sumOfSizes([]wire.HostResults{{}, size}).Unchanged, false)
 	})
 }

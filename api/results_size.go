@@ -65,7 +65,7 @@ func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.
 // sumOfSizes totals the result sizes that the hosts of a job have reported. An empty State means
 // that one host's size is unknown, which makes the total a lower bound.
 func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
-	sum := wire.HostResults{Unchanged: len(sizes) > 0}
+	sum := wire.HostResults{Unchanged: len(sizes) > 0, Fetched: len(sizes) > 0}
 	counted, deleted := 0, 0
 	for _, size := range sizes {
 		switch size.State {
@@ -75,6 +75,7 @@ func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
 			deleted++
 		}
 		sum.Unchanged = sum.Unchanged && size.Unchanged
+		sum.Fetched = sum.Fetched && size.Fetched
 		sum.Files += size.Files
 		sum.Bytes += size.Bytes
 		if p := size.Protected; p != nil {

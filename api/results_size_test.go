@@ -16,7 +16,7 @@ func serveSize(conn net.Conn, directory uint64) {
 		size.Protected = protectedSize.Protected
 	}
 	if directory == 4 {
-		size = wire.HostResults{State: wire.ResultsCounted, Unchanged: true}
+		size = wire.HostResults{State: wire.ResultsCounted, Unchanged: true, Fetched: true}
 	}
 	if directory == 3 {
 		size = protectedSize

@@ -93,13 +93,10 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	}
 	devices, err := v.wait(a, c)
 	for _, d := range admin.DrainedHosts(devices) {
-		listAll := "rc drain " + d.Device.Host + " --detach -o wide"
-		if v.Output != "" {
-			listAll = ""
-		}
-		listed := a.warnOfUnstored(c, d.Device.Host, listAll, false)
+		listed := a.warnOfUnstored(c, d.Device.Host, admin.UnstoredOptions{All: v.Output != ""})
 		if unsaved := d.Drain.Pending().Unsaved; len(unsaved) > 0 && !listed {
-			a.logf("warning: the results of %s are only on host %s; keep its disk, and see: rc describe %s", strings.Join(unsaved, ", "), d.Device.Host, unsaved[0])
+			a.logf("warning: the results of %s may be only on host %s. Keep %[2]s's disk until the owners have downloaded these. See: rc describe %s",
+				strings.Join(unsaved, ", "), d.Device.Host, unsaved[0])
 		}
 	}
 	switch {
@@ -121,13 +118,10 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 }
 
 // warnOfUnstored names the results that only this host has, and reports whether the controller has listed them.
-// listAll and retiring are as in admin.UnstoredLines.
-func (a *app) warnOfUnstored(c *client.Client, host, listAll string, retiring bool) bool {
-	var lines []string
-	list, err := admin.Unstored(a.ctx, c, host)
+func (a *app) warnOfUnstored(c *client.Client, host string, o admin.UnstoredOptions) bool {
+	only, err := admin.Unstored(a.ctx, c, host)
+	lines := only.Lines(o)
 	switch {
-	case len(list) > 0:
-		lines = admin.UnstoredLines(host, list, listAll, retiring)
 	case err == nil, errors.Is(err, client.ErrNotFound), failure.HasCode(err, "http_404"): // also an older controller
 	default:
 		lines = []string{fmt.Sprintf("warning: cannot list the results that only host %s has: %s", host, failure.Text(err))}
@@ -242,7 +236,7 @@ func (v *retireCmd) Run(a *app, c *client.Client) error {
 		a.warnOfHostVolumes(c, host, inventoryTimeout)
 	}
 	if leaves {
-		a.warnOfUnstored(c, host, "", v.Yes)
+		a.warnOfUnstored(c, host, admin.UnstoredOptions{Retiring: v.Yes})
 	}
 	if !v.Yes {
 		return refuse("this removes " + human.FirstOf(v.Device, v.Host) + " from the cluster and ends its jobs; add --yes to confirm")

@@ -35,6 +35,7 @@ func (d *Dirs) MarkFetched(ctx context.Context, order wire.FetchedOrder) {
 			o.Succeeded = o.Succeeded || order.RanksSucceeded
 		}
 	})
+	d.counter.forget(order.Directory)
 	d.released.Store(time.Now().UnixNano())
 }
 

@@ -181,3 +181,22 @@ func TestOnlyAJobThatLeftNothingToFetchIsUnchanged(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyACompleteAndCurrentDownloadCountsAsFetched(t *testing.T) {
+	h := newHost(t, 100)
+	h.train(1, 1)
+	want := func(when string, fetched bool) {
+		t.Helper()
+		if got := h.count(t.Context(), 1).Fetched; got != fetched {
+			t.Errorf("%s: fetched is %t", when, got)
+		}
+	}
+	want("before a download", false)
+	h.must(os.WriteFile(filepath.Join(h.dir(1), "loss"), []byte("1"), 0o644))
+	h.MarkFetched(t.Context(), h.download(1, "loss"))
+	want("after a partial download", false)
+	h.MarkFetched(t.Context(), h.download(1, "loss", "model"))
+	want("after a complete download", true)
+	h.must(os.WriteFile(filepath.Join(h.dir(1), "loss"), []byte("12"), 0o644))
+	want("after a change", false)
+}

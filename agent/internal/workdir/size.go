@@ -83,6 +83,7 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 		if isProtected(d.entryOf(dir, number, info)) {
 			size.Protected = d.withRest(ctx, dir, o.resultPaths(), size)
 		}
+		size.Fetched = d.hasVersion(ctx, dir, Version{o.allWork(), o.Fetched})
 		return size
 	}
 	return wire.HostResults{State: wire.ResultsDeleted}

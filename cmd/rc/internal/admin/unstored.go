@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,12 +25,23 @@ const (
 	shownUnstored = 10
 )
 
-// Unstored lists the results that only one host has. It requests the missing sizes from the host, as far as the time
-// allows, and leaves out the jobs of which that has no files.
-func Unstored(ctx context.Context, c *client.Client, host string) ([]wire.UnstoredResults, error) {
+// OnlyOnHost lists the results that would be lost with a host.
+type OnlyOnHost struct {
+	Host    string
+	Results []wire.UnstoredResults
+	// Unreachable is set if the host cannot tell which results it still has, or which were fetched.
+	Unreachable bool
+}
+
+// Unstored lists the results that only one host has. It asks the host for the missing sizes, as far
+// as the time allows, and omits the jobs whose files the host lacks or the owner has fetched.
+func Unstored(ctx context.Context, c *client.Client, host string) (OnlyOnHost, error) {
 	ctx, cancel := context.WithTimeout(ctx, unstoredTimeout)
 	defer cancel()
 	list, err := c.UnstoredResults(ctx, host)
+	if len(list) > 0 && isUnreachable(ctx, c, host) {
+		return OnlyOnHost{Host: host, Results: list, Unreachable: true}, err
+	}
 	var work sync.WaitGroup
 	for first := range parallelSizes {
 		work.Go(func() {
@@ -38,17 +51,22 @@ func Unstored(ctx context.Context, c *client.Client, host string) ([]wire.Unstor
 		})
 	}
 	work.Wait()
-	return slices.DeleteFunc(list, func(u wire.UnstoredResults) bool { return u.JobID == "" }), err
+	return OnlyOnHost{Host: host, Results: slices.DeleteFunc(list, func(u wire.UnstoredResults) bool { return u.JobID == "" })}, err
 }
 
-// measured returns results with their size on the host, or the zero value if it has none of them.
+func isUnreachable(ctx context.Context, c *client.Client, host string) bool {
+	hosts, _ := c.Hosts(ctx) // after an error, the caller asks the host itself
+	return slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host && h.State == wire.HostUnreachable })
+}
+
+// measured returns results with their size on the host, or the zero value if none would be lost.
 func measured(ctx context.Context, c *client.Client, host string, u wire.UnstoredResults) wire.UnstoredResults {
 	job := wire.Job{ID: u.JobID, Work: &wire.Work{Hosts: []string{host}}}
 	if err := c.AddResultsSize(ctx, &job); err != nil {
 		return u
 	}
 	switch there := job.Work.OnHosts; {
-	case there.State == wire.ResultsDeleted:
+	case there.State == wire.ResultsDeleted, there.Fetched && !u.Needed:
 		return wire.UnstoredResults{}
 	case there.State != wire.ResultsCounted || there.AtLeast || u.Bytes != nil:
 	case there.Files == 0 && !u.Needed:
@@ -59,13 +77,68 @@ func measured(ctx context.Context, c *client.Client, host string, u wire.Unstore
 	return u
 }
 
-// UnstoredLines describes a list of Unstored that is not empty. With a command that prints all, it can be shortened.
-// retiring: the host is about to leave the cluster, so rc cannot copy them any more.
-func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, retiring bool) []string {
-	lines := []string{fmt.Sprintf("warning: results of %s are only on host %s:", textfmt.Count(len(list), "job"), host)}
+// UnstoredOptions says how to describe an OnlyOnHost.
+type UnstoredOptions struct {
+	// All requests a row for each job. Otherwise, a long list or that of an unreachable host is shortened.
+	All bool
+	// Retiring is set if the host is about to leave the cluster, so that rc can no longer copy files.
+	Retiring bool
+}
+
+// Lines returns a warning with advice, or nil if there are no results.
+func (h OnlyOnHost) Lines(o UnstoredOptions) []string {
+	if len(h.Results) == 0 {
+		return nil
+	}
+	jobs := textfmt.Count(len(h.Results), "job")
+	first := fmt.Sprintf("warning: results of %s are only on host %s:", jobs, h.Host)
+	if h.Unreachable {
+		first = fmt.Sprintf("warning: unreachable host %s may have the only copy of the results of %s:", h.Host, jobs)
+	}
+	listAll := "List: rc drain " + h.Host + " --detach -o wide"
+	summarized := h.Unreachable && !o.All
+	lines := []string{first + " " + h.summary()}
+	if !summarized {
+		lines = append([]string{first}, h.rows(o.All || o.Retiring, listAll)...)
+	}
+	if !o.Retiring && slices.ContainsFunc(h.Results, func(u wire.UnstoredResults) bool { return u.Needed }) {
+		lines = append(lines, "unfinished jobs need some of these files, and can get them only while the agent of "+h.Host+" runs")
+	}
+	advice := "Keep " + h.Host + "'s disk until the owners have downloaded these"
+	switch {
+	case o.Retiring:
+		advice += ". rc describe shows each job's directory"
+	case summarized:
+		advice += ". " + listAll
+	case !h.Unreachable:
+		advice += fmt.Sprintf(". Copy: rc cp --no-clobber %s:. %[1]s", h.Results[0].JobID)
+	}
+	return append(lines, advice)
+}
+
+// summary lists the jobs of each owner.
+func (h OnlyOnHost) summary() string {
+	byOwner := map[string][]string{}
+	for _, u := range h.Results {
+		byOwner[u.Submitter] = append(byOwner[u.Submitter], u.JobID)
+	}
+	var parts []string
+	for _, owner := range slices.Sorted(maps.Keys(byOwner)) {
+		if ids := byOwner[owner]; len(ids) == 1 {
+			parts = append(parts, owner+"'s job "+ids[0])
+		} else {
+			parts = append(parts, owner+"'s jobs ("+FirstNames(ids)+")")
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// rows describes each job, or only the first ones unless all is set.
+func (h OnlyOnHost) rows(all bool, listAll string) (lines []string) {
+	list := h.Results
 	for i, u := range list {
-		if i == shownUnstored && listAll != "" {
-			lines = append(lines, fmt.Sprintf("  and %d more. List: %s", len(list)-i, listAll))
+		if i == shownUnstored && !all {
+			lines = append(lines, fmt.Sprintf("  and %d more. %s", len(list)-i, listAll))
 			break
 		}
 		size := "size unknown"
@@ -81,13 +154,7 @@ func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, ret
 		}
 		lines = append(lines, line)
 	}
-	if retiring {
-		return append(lines, "they stay on its disk, and rc describe shows each job's directory")
-	}
-	if slices.ContainsFunc(list, func(u wire.UnstoredResults) bool { return u.Needed }) {
-		lines = append(lines, "jobs can get these files only while the agent of "+host+" runs")
-	}
-	return append(lines, fmt.Sprintf("keep its disk, or let the owners copy them while its agent runs. Copy: rc cp --no-clobber %s:. %[1]s", list[0].JobID))
+	return lines
 }
 
 // HostOfLastDevice returns the host whose only device this is, or "". leaves reports whether retiring
