@@ -243,6 +243,7 @@ func eventDevice(table *fsm.View, device *model.Device) wire.DeviceView {
 		// Rows do not contain every heartbeat, and controllers have received different ones. A
 		// host that is not marked as silent was in contact.
 		shown.Device.LastHeartbeatAt, shown.HeartbeatAgeSeconds = wireTime(table.NowMS()), 0
+		shown.LastContactUnknown = false
 	}
 	return shown
 }

@@ -144,7 +144,7 @@ func wireReasons(reasons []fsm.WaitReason) []wire.WaitReason {
 func wireWaitDevice(d fsm.WaitDevice) wire.WaitDevice {
 	out := wire.WaitDevice{
 		DeviceID: d.Device, State: d.State.String(), NotDeclared: d.Absent,
-		QuarantineReason: d.Reason.String(), Detail: d.Detail, Suspect: d.Suspect, Drain: wireDrain(d.Drain),
+		QuarantineReason: d.Reason.String(), Detail: d.Detail, Suspect: fsm.SuspectCause(d.Suspect), Drain: wireDrain(d.Drain),
 		Holder: d.Holder, Reason: d.Note, LatestEnd: latestTime(d.LatestEndMS), PastLimit: d.Past,
 	}
 	if d.Job != 0 {

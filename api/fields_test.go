@@ -118,7 +118,7 @@ func TestADeviceShowsWhyItIsSuspect(t *testing.T) {
 			n.submit(`{"submitter":"ann@box","selector":"!zz","command":["true"],"max_runtime_seconds":600}`)
 		}
 		view := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/j-5", "", 200))
-		if r := view.Waiting.Reasons; !strings.Contains(r[len(r)-1].Message, "may be faulty") || r[len(r)-1].Devices[0].Suspect == "" {
+		if r := view.Waiting.Reasons; !strings.Contains(r[len(r)-1].Message, "the programs may be the cause") || !strings.HasSuffix(r[len(r)-1].Devices[0].Suspect, "the programs may be the cause") {
 			t.Errorf("waiting: %+v", r)
 		}
 		if e := decode[wire.Explain](t, n.ask("GET", "/v1/explain?job=j-5", "", 200)); e.Devices[0].Suspect != "" || e.Devices[1].Suspect == "" {

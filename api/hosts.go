@@ -19,7 +19,7 @@ func (v *view) listHosts(*http.Request, Identity) (any, error) {
 }
 
 func (v *view) hostView(a *model.Agent) wire.Host {
-	contact := v.lastContactOf(a.Host)
+	contact, known := v.lastContactOf(a.Host)
 	out := wire.Host{Name: a.Host, Rack: v.RackOf(a.Host), Group: v.groupName(a.Host), LastContactAt: contact.UTC().Truncate(time.Second), Through: v.info.Through[a.Host], ClockMS: v.info.Clocks[a.Host].Milliseconds(), Devices: []string{}, Jobs: []string{}, Drain: v.drainOf(a.Host, a.Drain), Version: v.agentVersion(a.Host)}
 	for _, d := range v.DevicesOn(a.Host) {
 		if !d.Absent {
@@ -43,6 +43,7 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 			out.Jobs = append(out.Jobs, j.ID())
 		}
 	}
+	out.LastContactUnknown = !known
 	out.Cannot = wireInabilities(v.Inabilities(a.Host))
 	out.State = v.hostState(a, contact, len(out.Jobs))
 	if out.State == wire.HostDrained && len(out.Drain.Pending().Uploading) > 0 {

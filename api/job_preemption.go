@@ -13,7 +13,7 @@ import (
 func (v *view) shownJob(who Identity, j *model.Job) wire.Job {
 	out := wireJob(who, j)
 	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work)
-	out.NoContact = v.noContactSince(j) != nil
+	out.NoContact = v.onUnreachableHost(j)
 	return out
 }
 

@@ -284,15 +284,17 @@ func (v *view) listJobs(r *http.Request, who Identity) (any, error) {
 	return out, nil
 }
 
-func (v *view) showJob(r *http.Request, who Identity) (any, error) {
+func (s *server) showJob(v *view, r *http.Request, who Identity) (any, error) {
 	job, err := v.job(r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
+	s.addContacts(r.Context(), v, job)
 	out := wire.JobView{
-		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waitingSeenBy(who, job), NoContactSince: v.noContactSince(job),
+		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waitingSeenBy(who, job),
 		SharedAccount: v.sharesAccount(job), RetryAt: v.retryAt(job),
 	}
+	out.NoContactSince, out.LastContactUnknown = v.noContactSince(job)
 	out.Job.Cards = v.cardsOf(job)
 	out.Job.LimitOfDevice = job.MaxRuntimeS != 0 && !job.RuntimeRequested
 	out.Job.RepeatedBy = v.repeatedBy(model.Dependency{Job: job.FirstRank()})

@@ -115,7 +115,7 @@ func (s *server) jobRoutes() []route {
 			}, waitParams...),
 			response: wire.JobList{},
 		}, {
-			pattern: "GET /v1/jobs/{id}", role: model.RoleViewer, show: (*view).showJob, changes: jobInterest, class: quick,
+			pattern: "GET /v1/jobs/{id}", role: model.RoleViewer, show: s.showJob, changes: jobInterest, class: quick,
 			summary: "Show one job by its ID. A queued job includes its position and the reasons why it waits.",
 			query:   waitParams, response: wire.JobView{},
 			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous},

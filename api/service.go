@@ -291,7 +291,7 @@ func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 	if text := v.lentText(job); text != "" {
 		out.Warnings = append(out.Warnings, text)
 	}
-	if v.noContactSince(job) != nil && s.State.HasJob() {
+	if v.onUnreachableHost(job) && s.State.HasJob() {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("there is no contact with host %s; if that continues, a new job replaces %s", job.Host, job.ID()))
 	}
 	return out

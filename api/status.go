@@ -208,7 +208,7 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 		if a := v.Agent(d.Host); a != nil && a.Silent {
 			continue // the host is the problem
 		}
-		g := group{host: d.Host, reason: d.Suspect, slots: d.IsSlot()}
+		g := group{host: d.Host, reason: fsm.SuspectCause(d.Suspect), slots: d.IsSlot()}
 		if d.State == model.DeviceUnhealthy {
 			g.reason, g.returns = cmp.Or(d.Detail, d.Reason.String()), v.returnsByItself(d)
 			if d.Reason == model.ReasonWorkerLost {
@@ -228,7 +228,7 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 		p := wire.Problem{Code: wire.ProblemQuarantined, Message: fmt.Sprintf("%s out of service: %s", areNamed(ids), g.reason), Command: "rc describe " + ids[0], Devices: ids}
 		if d := v.Device(ids[0]); d.State != model.DeviceUnhealthy {
 			p.Code, p.Message = wire.ProblemSuspect, fmt.Sprintf("%s may be faulty: %s", firstNamed(ids), g.reason)
-			p.Cause = d.Suspect
+			p.Cause = g.reason
 		} else {
 			p.Cause = quarantineCause(d)
 			if d.Reason == model.ReasonWorkerLost {

@@ -28,7 +28,6 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 		if !a.Silent {
 			continue
 		}
-		since := v.lastContactOf(a.Host).UTC().Truncate(time.Second)
 		text := "host " + a.Host
 		if rack := v.RackOf(a.Host); rack != "" {
 			text += " in rack " + rack
@@ -43,7 +42,7 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 		} else {
 			p = v.silenceAdvice(a, own(a), peers)
 		}
-		p.Code, p.Since, p.Host = wire.ProblemHostSilent, &since, a.Host
+		p.Code, p.Since, p.Host = wire.ProblemHostSilent, v.unreachableSince(a.Host), a.Host
 		p.Message = text + "; " + p.Message
 		out = append(out, p)
 	}

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm"
@@ -64,16 +63,12 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire
 	hosts := r.SilentHosts()
 	// Date the outage from the latest contact with any host, because one host may have failed long
 	// before the rest of the rack.
-	var since time.Time
+	since := v.unreachableSince(hosts...)
 	jobs, drained := 0, true
 	for _, host := range hosts {
-		if contact := v.lastContactOf(host); contact.After(since) {
-			since = contact
-		}
 		jobs += len(v.LiveJobsOn(host))
 		drained = drained && v.Agent(host).Drain != nil
 	}
-	since = since.UTC().Truncate(time.Second)
 
 	text := fmt.Sprintf("rack %s is unreachable: rc has lost contact with ", r.Name)
 	if len(controllers) > 0 {
@@ -93,7 +88,7 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire
 	if drained {
 		text += ". Its hosts are drained"
 	}
-	p := wire.Problem{Code: wire.ProblemRackSilent, Command: "rc hosts", Since: &since, Rack: r.Name}
+	p := wire.Problem{Code: wire.ProblemRackSilent, Command: "rc hosts", Since: since, Rack: r.Name}
 	if withheld && !v.Settings().MassPermit {
 		text += ". So many hosts are unreachable that rc does not retry their jobs elsewhere until you set mass_permit"
 		p.Alternatives = permitMassLoss()

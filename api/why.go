@@ -62,6 +62,7 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error
 	if err != nil {
 		return err
 	}
+	s.addContacts(r.Context(), v, job)
 	out.ID, out.State = job.ID(), v.jobSentence(job, who)+v.retryWaitText(job)+cmp.Or(v.unreachableText(job), v.outOfServiceText(job))
 	if err := s.addSteps(r.Context(), v, &out, LogFilter{Job: job.Number}, n); err != nil {
 		return err
@@ -138,9 +139,14 @@ func (v *view) jobSentence(job *model.Job, who Identity) string {
 // unreachableText returns the end of the sentence of an active job with an unreachable host, or "".
 func (v *view) unreachableText(job *model.Job) string {
 	for _, rank := range append([]*model.Job{job}, v.Ranks(job)...) {
-		if since := v.noContactSince(rank); since != nil && job.State.Active() {
-			return fmt.Sprintf("; warning: host %s has been unreachable for %s, so this state may be outdated", rank.Host, model.Seconds(max(v.seconds(*since), 1)))
+		if !v.onUnreachableHost(rank) || !job.State.Active() {
+			continue
 		}
+		state := "is unreachable"
+		if since := v.unreachableSince(rank.Host); since != nil {
+			state = "has been unreachable for " + model.Seconds(max(v.seconds(*since), 1))
+		}
+		return fmt.Sprintf("; warning: host %s %s, so this state may be outdated", rank.Host, state)
 	}
 	return ""
 }

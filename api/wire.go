@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/fsm"
 	"rcd/internal/ident"
 	"rcd/model"
 	"rcd/wire"
@@ -181,29 +182,6 @@ func wireJobs(who Identity, rows []*model.Job) []wire.Job {
 	return out
 }
 
-// lastContactOf returns the cluster time of the last contact with a host: the latest of the reports of
-// the leader, of this controller and of the row.
-func (v *view) lastContactOf(host string) time.Time {
-	last := time.UnixMilli(0)
-	if agent := v.Agent(host); agent != nil {
-		last = time.UnixMilli(agent.LastContactMS)
-	}
-	if ago, ok := v.info.Contacts[host]; ok && v.now.Add(-ago).After(last) {
-		last = v.now.Add(-ago)
-	}
-	return last
-}
-
-// noContactSince returns the time of the last contact with the host of a job. It returns nil if the
-// host is in contact or the job has no host.
-func (v *view) noContactSince(job *model.Job) *time.Time {
-	if agent := v.Agent(job.Host); agent == nil || !agent.Silent || !job.State.Active() {
-		return nil
-	}
-	since := v.lastContactOf(job.Host).UTC().Truncate(time.Second)
-	return &since
-}
-
 // seconds returns the time since t, in whole seconds.
 func (v *view) seconds(t time.Time) int64 { return int64(v.now.Sub(t) / time.Second) }
 
@@ -251,11 +229,12 @@ var anyViewer = Identity{Role: model.RoleViewer}
 
 // deviceView returns the public form of a device for a caller.
 func (v *view) deviceView(d *model.Device, who Identity) wire.DeviceView {
-	contact := v.lastContactOf(d.Host)
+	contact, known := v.lastContactOf(d.Host)
 	out := v.deviceSummary(d, v.isForeign(d.Host, who))
 	out.Device.WorkerID, out.Device.Labels = workerID(d.Host), wireLabels(d)
 	out.Device.LastHeartbeatAt, out.HeartbeatAgeSeconds = contact.UTC().Truncate(time.Second), v.seconds(contact)
-	out.Suspect, out.Group = d.Suspect, v.groupName(d.Host)
+	out.LastContactUnknown = !known
+	out.Suspect, out.Group = fsm.SuspectCause(d.Suspect), v.groupName(d.Host)
 	out.Drain = v.drainOf(d.Host, d.Drain)
 	if d.State == model.DeviceUnhealthy {
 		out.QuarantineCategory = d.Reason.String()

@@ -56,8 +56,8 @@ func (v *View) TimeAfter(atMS, uptimeMS int64) int64 {
 	return endMS
 }
 
-// timeBefore returns the cluster time that is uptimeMS of uptime before atMS.
-func (v *View) timeBefore(atMS, uptimeMS int64) int64 {
+// TimeBefore returns the cluster time that is uptimeMS of uptime before atMS.
+func (v *View) TimeBefore(atMS, uptimeMS int64) int64 {
 	startMS := atMS - uptimeMS
 	for _, g := range slices.Backward(v.meta.Gaps) {
 		if g.FromMS < atMS && g.ToMS > startMS {
@@ -130,7 +130,7 @@ func (t *txn) addGap(fromMS int64) {
 	}
 	gaps := append(slices.Clone(t.meta.Gaps), gap{fromMS, t.NowMS()})
 	if len(gaps) > maxGaps {
-		gaps = withoutOneGap(gaps, t.timeBefore(fromMS, max(t.KeepResultsMS(), t.settings.FinishedAgeMS)))
+		gaps = withoutOneGap(gaps, t.TimeBefore(fromMS, max(t.KeepResultsMS(), t.settings.FinishedAgeMS)))
 	}
 	t.meta.Gaps = gaps
 }

@@ -33,7 +33,7 @@ func keptSinceMS(j *model.Job) int64 {
 }
 
 // retentionCutoffMS returns the oldest keptSinceMS for which results are still retained at nowMS.
-func (v *View) retentionCutoffMS(nowMS int64) int64 { return v.timeBefore(nowMS, v.KeepResultsMS()) }
+func (v *View) retentionCutoffMS(nowMS int64) int64 { return v.TimeBefore(nowMS, v.KeepResultsMS()) }
 
 // storedKeys are a job's keys in the indexes of stored results. A zero key means that the job is
 // not in that index.

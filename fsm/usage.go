@@ -57,7 +57,7 @@ func (t *txn) countUsage(u model.Usage, by model.UsageBy, name string) {
 // pruneUsage deletes old rows before a new one is added. Two per new row are enough, and keep the
 // entry small after a limit was lowered or a clock has jumped.
 func (t *txn) pruneUsage() {
-	oldest := usageKey(t.timeBefore(t.NowMS()/dayMS*dayMS, usageDays*dayMS)/dayMS, 0, "")
+	oldest := usageKey(t.TimeBefore(t.NowMS()/dayMS*dayMS, usageDays*dayMS)/dayMS, 0, "")
 	for range 2 {
 		key, _, ok := t.usage.tree.Min()
 		if !ok || key >= oldest && t.usage.len() < usageRows {
@@ -80,7 +80,7 @@ func (v *View) usageOf(j *model.Job, l *model.Lease, nowMS int64) (days []model.
 		use.MeasuredMS = min(max(j.GPU.MeasuredMS, 0), held*devices)
 		use.IdleMS = min(max(j.GPU.IdleMS, 0), use.MeasuredMS)
 	}
-	for at := max(l.AcquiredAtMS, v.timeBefore(nowMS, usageDays*dayMS)); ; {
+	for at := max(l.AcquiredAtMS, v.TimeBefore(nowMS, usageDays*dayMS)); ; {
 		u := model.Usage{Day: at / dayMS}
 		end := min((u.Day+1)*dayMS, nowMS)
 		usedMS := v.uptimeBetween(at, end)

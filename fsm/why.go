@@ -478,11 +478,20 @@ func (v *View) outOfPool(out []candidate, nowMS int64) WaitReason {
 	return r
 }
 
+// SuspectCause returns model.Device.Suspect for display, or "" for a device that is not suspect.
+// Quick failures do not show whether the device or the programs are at fault.
+func SuspectCause(stored string) string {
+	if stored == "" {
+		return ""
+	}
+	return stored + ", but the programs may be the cause"
+}
+
 // outMessage returns why a device is out of the pool or paused.
 func outMessage(d *WaitDevice) string {
 	switch {
 	case d.Suspect != "":
-		return fmt.Sprintf("%s may be faulty (%s) and is paused for up to %s; to use it now: rc clear %s", d.Device, shown(d.Suspect), model.Seconds(suspectPauseMS/secondMS), d.Device)
+		return fmt.Sprintf("%s may be faulty (%s) and is paused for up to %s; to use it now: rc clear %s", d.Device, SuspectCause(shown(d.Suspect)), model.Seconds(suspectPauseMS/secondMS), d.Device)
 	case d.State == model.DeviceUnhealthy && d.ManualReason != "":
 		return d.Device + " is out of service (" + withDetail(d) + ") until an administrator clears it: " + d.ManualReason
 	case d.State == model.DeviceUnhealthy && d.Reason == model.ReasonFault:

@@ -168,7 +168,7 @@ func TestEachButtonThatEndsSomethingAsks(t *testing.T) {
 		bodies       map[string]any
 		path, action string
 	}{
-		{busyNode(), "/devices/node:gpu9", "clear"}, {busyNode(), "/hosts/node", "drain"}, {drained, "/hosts/node", "return"},
+		{busyNode(), "/devices/node:gpu9", "clear"}, {drained, "/hosts/node", "return"},
 		{busyNode(), "/jobs/j-1", "kill"}, {busyNode(), "/jobs/j-3", "release"}, {labWithArray().bodies, "/arrays/a-1", "kill"},
 	} {
 		_, page := open(t, &fakeAPI{bodies: c.bodies}, false).get(c.path)

@@ -76,6 +76,8 @@ func New(config Config) http.Handler {
 		"/{anything...}": {"", func(*visit) (any, error) { return nil, errNoPage }},
 		"/search":        {"", (*visit).search},
 
+		"/hosts/{name}/drain": {"drain.html", (*visit).confirmDrain},
+
 		"/jobs/{id}/results":    {"files.html", (*visit).files},
 		"/arrays/{id}/pictures": {"pictures.html", (*visit).pictures},
 

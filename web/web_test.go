@@ -45,6 +45,8 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Header.Get("Authorization") != "Bearer "+token:
 		send(401, wire.Error{Code: wire.CodeUnauthorized, Message: "the token is invalid"})
+	case r.Method == http.MethodPost && r.URL.Path == "/v1/volumes:list" && known:
+		send(200, body)
 	case r.Method == http.MethodPost:
 		f.posted = append(f.posted, r.URL.Path)
 		send(200, struct{}{})
@@ -194,7 +196,8 @@ func TestEveryPageShowsItsDataAndEscapesIt(t *testing.T) {
 		"/jobs/j-2":          {"Why it is waiting", "Starts by", "The job has not started."},
 		"/devices":           {"box1", "XID 79"},
 		"/devices/box0:gpu0": {"vram", "Out of service: XID 79", "Return to service"},
-		"/hosts/box0":        {"Drain box0"},
+		"/hosts/box0":        {`href="/hosts/box0/drain"`},
+		"/hosts/box0/drain":  {"Drain box0", "may be missing here"},
 		"/users/ann":         {"2.0", "Median wait", "1 of 4"},
 		"/usage":             {"device hours since", "Device hours per day"},
 		"/cluster":           {"unreachable", "v1-abc", "job.enqueue"},

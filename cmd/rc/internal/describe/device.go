@@ -24,7 +24,7 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		name := human.WithNote(textfmt.Owned(d.Holder, d.Kind, d.JobID), d.Reason)
 		holder = fmt.Sprintf("in use by %s for %s", human.Clean(name), human.Duration(time.Duration(d.ElapsedSeconds)*time.Second))
 	}
-	_, _ = fmt.Fprintf(w, "%s  %s\n%s\nlast heartbeat %s\n", human.Clean(d.Device.ID), deviceState(d.DeviceView), holder, human.SecondsAgo(d.HeartbeatAgeSeconds))
+	_, _ = fmt.Fprintf(w, "%s  %s\n%s\nlast heartbeat %s\n", human.Clean(d.Device.ID), deviceState(d.DeviceView), holder, lastContact(d.LastContactUnknown, human.SecondsAgo(d.HeartbeatAgeSeconds)))
 	if percent := deviceUtilization(d.DeviceView); percent != "" {
 		_, _ = fmt.Fprintf(w, "utilization %s\n", percent)
 	}

@@ -51,7 +51,9 @@ var DeviceListing = table.Listing[wire.DeviceView]{
 		{Heading: "HOLDER", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.WithNote(d.Holder, d.Reason) }},
 		{Heading: "ELAPSED", In: table.AllTables, Cell: func(d wire.DeviceView) string { return elapsed(d) }},
 		{Heading: "JOB", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return d.JobID }},
-		{Heading: "LAST CONTACT", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return human.Age(d.HeartbeatAgeSeconds) + " ago" }},
+		{Heading: "LAST CONTACT", In: table.WideOnly, Cell: func(d wire.DeviceView) string {
+			return lastContact(d.LastContactUnknown, human.Age(d.HeartbeatAgeSeconds)+" ago")
+		}},
 		{Heading: "LABELS", In: table.WideOnly, Cell: func(d wire.DeviceView) string { return labels(d.Device.Labels) }},
 		{Heading: "COMMAND", In: table.AllTables, Cell: func(d wire.DeviceView) string { return human.WholeCommand(d.Command) }},
 	},
@@ -158,7 +160,7 @@ func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
 	if d.Suspect != "" {
 		notes = append(notes, "may be faulty: "+show(d.Suspect))
 	}
-	if d.HeartbeatAgeSeconds > silentAfterSeconds {
+	if d.HeartbeatAgeSeconds > silentAfterSeconds && !d.LastContactUnknown {
 		silence := "no contact "
 		if a := wire.AvailabilityOf(&d); a == wire.DeviceNoContact {
 			silence = a.Text() + " for "

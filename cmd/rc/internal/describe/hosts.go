@@ -62,7 +62,9 @@ func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.Host
 			{Heading: "GROUP", In: table.AllTables, OmitEmpty: true, Cell: func(h wire.Host) string { return h.Group }},
 			{Heading: "STATE", In: table.NarrowOnly, Cell: func(h wire.Host) string { return state(h, human.Brief) }},
 			{Heading: "STATE", In: table.WideOnly, Cell: func(h wire.Host) string { return state(h, human.Whole) }},
-			{Heading: "LAST CONTACT", In: table.AllTables, Cell: func(h wire.Host) string { return human.Ago(&h.LastContactAt, now) }},
+			{Heading: "LAST CONTACT", In: table.AllTables, Cell: func(h wire.Host) string {
+				return lastContact(h.LastContactUnknown, human.Ago(&h.LastContactAt, now))
+			}},
 			{Heading: "DEVICES", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Devices)) }},
 			{Heading: "DEVICES", In: table.WideOnly, Cell: func(h wire.Host) string { return textfmt.DeviceRanges(h.Devices) }},
 			{Heading: "JOBS", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Jobs)) }},
@@ -121,4 +123,12 @@ func outsideOfHost(uses []wire.OutsideUse, full bool, show func(string) string) 
 		text += " " + wire.DeviceFull.Text() + ":"
 	}
 	return text + " " + OutsideNote(strings.Join(processes, ", "), show)
+}
+
+// lastContact returns the text for the age of a host's last contact, unless that age is unknown.
+func lastContact(unknown bool, age string) string {
+	if unknown {
+		return "unknown"
+	}
+	return age
 }

@@ -92,6 +92,10 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 	if end := LatestEnd(job); !client.Terminal(job) {
 		endsBy = human.FullTime(&end)
 	}
+	noContact := human.Ago(d.NoContactSince, now)
+	if d.LastContactUnknown {
+		noContact = ""
+	}
 	state := EndText(job)
 	if d.NoContactSince != nil {
 		state += "; " + unreachableText(job)
@@ -139,7 +143,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"submitted", human.Ago(&job.SubmittedAt, now)},
 		{"waiting", waiting},
 		{"fetching", FetchText(d.Fetch)},
-		{"no contact", human.Ago(d.NoContactSince, now)},
+		{"no contact", noContact},
 		{"retry", RetryWaitText(d.Job.ID, d.RetryAt)},
 		{"started", human.Ago(job.StartedAt, now)},
 		{"duration", RunDuration(job, now)},

@@ -256,7 +256,7 @@ func WhyItWaits(reasons []wire.WaitReason) string {
 			text += "; the others are busy"
 		}
 		if len(r.Devices) > 0 && r.Devices[0].Suspect != "" {
-			text += fmt.Sprintf(", and %s is paused because it may be faulty (rc describe %[1]s)", r.Devices[0].DeviceID)
+			text += fmt.Sprintf(", and %s is paused because it or the programs that failed on it may be faulty (rc describe %[1]s)", r.Devices[0].DeviceID)
 		}
 	}
 	return text

@@ -1,0 +1,86 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"rcd/model"
+)
+
+// Heartbeats are not in the Raft log. The row of a host has the time of its registration or return,
+// and that of the last contact only if the leader that marked the host as unreachable had heard from
+// it. After a change of leader, only the memory of the controllers (ReadInfo.Contacts) has that time.
+
+// contactPrecision is the uncertainty up to which the time of a contact counts as known.
+const contactPrecision = 5 * time.Second
+
+// lastContactOf returns the cluster time of the last recorded contact with a host: the latest of the
+// reports of the leader, of this controller and of the row. Unless known is set, there may have been
+// contact long after that time.
+func (v *view) lastContactOf(host string) (last time.Time, known bool) {
+	agent := v.Agent(host)
+	if agent == nil {
+		return time.UnixMilli(0), false
+	}
+	last = time.UnixMilli(agent.LastContactMS)
+	ago, reported := v.info.Contacts[host]
+	if reported && v.now.Add(-ago).After(last) {
+		last = v.now.Add(-ago)
+	}
+	return last, reported || v.latestPossibleContact(agent).Sub(last) <= contactPrecision
+}
+
+// latestPossibleContact returns the time after which the lease table rules out contact with a host.
+func (v *view) latestPossibleContact(a *model.Agent) time.Time {
+	if !a.Silent {
+		return v.now
+	}
+	return time.UnixMilli(v.TimeBefore(v.NowMS(), v.UptimeMS()-a.ContactUptimeMS))
+}
+
+// unreachableSince returns when the last of some hosts became unreachable, or nil if that is unknown.
+func (v *view) unreachableSince(hosts ...string) *time.Time {
+	var since, possible time.Time
+	for _, host := range hosts {
+		last, known := v.lastContactOf(host)
+		if bound := v.latestPossibleContact(v.Agent(host)); !known && bound.After(possible) {
+			possible = bound
+		}
+		if known && last.After(since) {
+			since = last
+		}
+	}
+	if since.IsZero() || possible.After(since) {
+		return nil
+	}
+	return new(since.UTC().Truncate(time.Second))
+}
+
+// onUnreachableHost reports whether a job is active on a host that is not in contact.
+func (v *view) onUnreachableHost(job *model.Job) bool {
+	agent := v.Agent(job.Host)
+	return agent != nil && agent.Silent && job.State.Active()
+}
+
+// noContactSince returns the values of wire.JobView.NoContactSince and LastContactUnknown.
+func (v *view) noContactSince(job *model.Job) (since *time.Time, unknown bool) {
+	if !v.onUnreachableHost(job) {
+		return nil, false
+	}
+	if since := v.unreachableSince(job.Host); since != nil {
+		return since, false
+	}
+	return new(v.latestPossibleContact(v.Agent(job.Host)).UTC().Truncate(time.Second)), true
+}
+
+// addContacts adds the contacts that this controller knows to a view, if a host of the job is
+// unreachable. Reads of other jobs are frequent, and do not pay for a list of all hosts.
+func (s *server) addContacts(ctx context.Context, v *view, job *model.Job) {
+	if !v.onUnreachableHost(job) && !slices.ContainsFunc(v.Ranks(job), v.onUnreachableHost) {
+		return
+	}
+	if _, info, err := s.backend.Read(ctx, ReadOptions{Stale: true, Contacts: true}); err == nil { // otherwise the time is unknown
+		v.info.Contacts, v.info.ContactsAge = info.Contacts, info.ContactsAge
+	}
+}
