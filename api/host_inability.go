@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 
 	"rcd/model"
 	"rcd/wire"
@@ -15,12 +16,19 @@ func wireInabilities(all []model.Inability) (out []wire.Inability) {
 }
 
 // unableProblems returns the status problems for reachable hosts that cannot run some kinds of
-// jobs. Hosts with the same cause are reported as one problem.
-func (v *view) unableProblems() (out []wire.Problem) {
+// jobs. Hosts with the same cause are reported as one problem. others are the problems found so
+// far, which include the alarms.
+func (v *view) unableProblems(others []wire.Problem) (out []wire.Problem) {
 	hosts := map[wire.Inability][]string{}
 	var causes []wire.Inability // in the order of the hosts
 	for _, h := range v.UnableHosts() {
 		for _, n := range wireInabilities(h.Inabilities) {
+			if hasDiskAlarm(h.Host, n, others) {
+				p := unableProblem(n, []string{h.Host})
+				p.PartOf = h.Host
+				out = append(out, p)
+				continue
+			}
 			if hosts[n] == nil {
 				causes = append(causes, n)
 			}
@@ -28,14 +36,25 @@ func (v *view) unableProblems() (out []wire.Problem) {
 		}
 	}
 	for _, n := range causes {
-		names := hosts[n]
-		p := wire.Problem{Code: wire.ProblemHostUnable, Command: "rc hosts", ReturnsByItself: true}
-		subject := "hosts " + firstNamed(names)
-		if len(names) == 1 {
-			subject, p.Host = "host "+names[0], names[0]
-		}
-		p.Message = fmt.Sprintf("%s cannot run %s: %s. rc notices automatically when this is fixed", subject, n.Jobs(), n.Text())
-		out = append(out, p)
+		out = append(out, unableProblem(n, hosts[n]))
 	}
 	return out
+}
+
+func unableProblem(n wire.Inability, names []string) wire.Problem {
+	p := wire.Problem{Code: wire.ProblemHostUnable, Command: "rc hosts", ReturnsByItself: true}
+	subject := "hosts " + firstNamed(names)
+	if len(names) == 1 {
+		subject, p.Host = "host "+names[0], names[0]
+	}
+	p.Message = fmt.Sprintf("%s cannot run %s: %s. rc notices automatically when this is fixed", subject, n.Jobs(), n.Text())
+	return p
+}
+
+// hasDiskAlarm reports whether a host's inability is a lack of disk space that one of the problems
+// already reports.
+func hasDiskAlarm(host string, n wire.Inability, problems []wire.Problem) bool {
+	return n.Ability == model.AbilityFiles.String() && slices.ContainsFunc(problems, func(p wire.Problem) bool {
+		return p.Code == wire.AlarmHostDisk && slices.Contains(p.Hosts.Names(), host)
+	})
 }

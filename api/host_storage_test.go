@@ -28,9 +28,12 @@ func TestStorageIsUnknownUntilAHostReportsIt(t *testing.T) {
 		wantSame(t, get(), unknown(wire.StorageOldAgent))
 
 		usage := []wire.StorageUse{{User: "ann", VolumeBytes: 90, ResultBytes: 2, EnvironmentBytes: 1, MeasuredAt: time.Unix(1e9, 0).UTC()}}
+		job := wire.DiskJob{JobID: "j-7", User: "bob", Bytes: 8}
+		jobs := &wire.DiskJobs{Jobs: 1, Bytes: 8, Largest: []wire.DiskJob{job}}
 		disks := []wire.Disk{{
 			Mount: "/home", Share: "nas:/home", Holds: []string{wire.HoldsVolumes}, Usage: usage, Partial: true,
-			Space: &wire.DiskSpace{Bytes: 100, FreeBytes: 1, Low: true, LowInodes: true},
+			Space:   &wire.DiskSpace{Bytes: 100, FreeBytes: 1, Low: true, LowInodes: true, Full: true},
+			Cleanup: &wire.DiskCleanup{FreeBytes: 1, ReserveBytes: 10, Stalled: true, AtRisk: jobs, Protected: jobs, Largest: &job, Outside: true},
 		}}
 		n.storage.Store(&map[string]*wire.StorageReport{"box": {Disks: disks}})
 		wantSame(t, get(), wire.Storage{Hosts: []wire.HostStorage{{Host: "box", State: wire.StorageReported, Disks: disks}}, Users: usage, Partial: true})
@@ -52,4 +55,12 @@ func TestOnlyTheLargestUserIsWarnedAtSubmission(t *testing.T) {
 			wantSame(t, fetchAs[wire.Array](n, clientToken, "POST", "/v1/arrays", body).DiskWarning, n.DiskWarning(user))
 		}
 	})
+}
+
+func TestAHostThatRefusesFilesIsPartOfItsDiskAlarm(t *testing.T) {
+	alarm := []wire.Problem{{Code: wire.AlarmHostDisk, Hosts: "box"}}
+	files, containers := wire.Inability{Ability: "files"}, wire.Inability{Ability: "containers"}
+	if !hasDiskAlarm("box", files, alarm) || hasDiskAlarm("far", files, alarm) || hasDiskAlarm("box", containers, alarm) {
+		t.Error("want the alarm to cover only the lack of disk space on its own host")
+	}
 }

@@ -141,6 +141,7 @@ func alarmProblem(a wire.Alarm, from wire.RaftPeer, peers []wire.RaftPeer) wire.
 	id := from.ID
 	p := wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Host: a.Host, Command: cmp.Or(a.Command, alarmCommand(a.Code, id))}
 	p.Headline, p.Subject, p.Hosts = a.Headline, a.Subject, a.Hosts
+	p.PartOf = a.PartOf
 	if slices.Contains(ownAlarms, a.Code) {
 		p.Controller = id
 	}

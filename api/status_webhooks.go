@@ -14,9 +14,9 @@ import (
 // Findings is a snapshot of the cluster's problems, from which the leader sends webhooks when a
 // problem starts or ends.
 type Findings struct {
-	// Problems lists the problems that make rc status fail, except those that have their own kind
-	// of webhook. If another webhook reports only a problem's start, the problem is listed with
-	// Posted set, so that its end is reported too.
+	// Problems lists low disks and the problems that make rc status fail, except those that have
+	// their own kind of webhook. If another webhook reports only a problem's start, the problem is
+	// listed with Posted set, so that its end is reported too.
 	Problems []model.Problem
 	// Silent is true for the names of failed controllers and unreachable hosts. Any other problem
 	// on such a machine cannot be observed, so its absence does not mean that it has ended.
@@ -42,7 +42,7 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 	}
 	status := wire.Status{Controllers: wire.QuorumOf(peers, "")}
 	s.addProblems(ctx, &status, v, peers)
-	out := Findings{Problems: v.unableFindings(), Silent: map[string]bool{}, All: status.Problems}
+	out := Findings{Problems: v.unableFindings(status.Problems), Silent: map[string]bool{}, All: status.Problems}
 	for _, p := range peers {
 		out.Silent[p.ID] = !p.Working()
 	}
@@ -51,7 +51,8 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 		if p.Code == wire.ProblemHostSilent {
 			out.Silent[subject] = true
 		}
-		if !p.Minor() && !v.isCovered(p) {
+		announced := !p.Minor() || p.Code == wire.AlarmDiskSpace // a low disk is the only early warning
+		if announced && !v.isCovered(p) {
 			out.Problems = append(out.Problems, model.Problem{
 				Code: p.Code, Subject: subject, Title: p.Headline, Hosts: p.Hosts, Message: p.Message, Command: p.Command,
 			})
@@ -114,11 +115,16 @@ func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) 
 
 // unableFindings returns one problem per host that cannot run some kinds of jobs, for webhooks. It
 // does not group hosts, so that a problem's Subject stays the same while the problem lasts.
-func (v *view) unableFindings() (out []model.Problem) {
+func (v *view) unableFindings(problems []wire.Problem) (out []model.Problem) {
 	for _, h := range v.UnableHosts() {
 		var causes []string
 		for _, n := range wireInabilities(h.Inabilities) {
-			causes = append(causes, fmt.Sprintf("%s: %s", n.Jobs(), n.Text()))
+			if !hasDiskAlarm(h.Host, n, problems) {
+				causes = append(causes, fmt.Sprintf("%s: %s", n.Jobs(), n.Text()))
+			}
+		}
+		if causes == nil {
+			continue
 		}
 		out = append(out, model.Problem{
 			Code: wire.ProblemHostUnable, Subject: h.Host, Message: "host " + h.Host + " cannot run " + strings.Join(causes, ". It also cannot run "), Command: "rc hosts",

@@ -138,7 +138,11 @@ func (r *alarmLogger) log(c *Controller, now time.Time) {
 		r.last = now
 	}
 	for _, alarm := range list {
-		c.log.Error("alarm", "code", alarm.Code, "since", alarm.Since, "message", alarm.Message)
+		level := slog.LevelError
+		if alarm.Code == wire.AlarmDiskSpace {
+			level = slog.LevelWarn
+		}
+		c.log.Log(context.Background(), level, "alarm", "code", alarm.Code, "since", alarm.Since, "message", alarm.Message)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -56,43 +55,40 @@ func submitterOf(body any) string {
 	return ""
 }
 
-// fullDiskText returns the message of the full-disk alarm.
-func (c *Controller) fullDiskText() string { return c.fullDiskTextFor("") }
-
-// fullDiskTextFor returns a message that says which disk is full. reader is the user who will see
-// it. If a GPU host shares the disk, the message also says what uses the most space.
-func (c *Controller) fullDiskTextFor(reader string) string {
-	text := fmt.Sprintf("controller %s accepts no new jobs, because the disk of %s is full; ", c.config.NodeID, c.config.DataDir)
-	id := c.node.DiskID()
-	for _, d := range lowDisks(c.hub.Contacts()) {
-		if cause := d.cause(c.machine.View().Job); id != "" && d.disk.ID == id && cause.use.User != "" {
-			if cause.use.User == reader && cause.job == nil {
-				return text + cause.largestText() + "; " + cause.ownerAdvice(d.hosts[0])
-			}
-			return text + cause.remedyFor(reader)
-		}
+// fullDiskText returns the message of the full-disk alarm. If a GPU host shares the disk, the
+// message says what uses the most space.
+func (c *Controller) fullDiskText() string {
+	if d, cause := c.ownDiskCause(); d != nil {
+		return c.refusesJobsText() + cause.text()
 	}
-	return text + "free space on that disk. Users can still stop jobs and delete their own results and volumes"
+	return c.refusesJobsText() + freeOwnDisk
 }
 
-// remedyFor returns a message that says who uses the most disk space and how to free some. reader
-// is the user who will see the message. Only a job's owner is shown the commands that delete the
-// job's files.
-func (c diskCause) remedyFor(reader string) string {
-	j, text := c.job, c.largestText()
-	switch {
-	case j == nil, reader != j.Submitter && j.State.Terminal():
-		return strings.Join(c.sentences(), ". ")
-	case reader != j.Submitter:
-		return strings.Join(c.sentences(), ". ") + ". An administrator can also stop it: rc kill " + j.ID()
-	case c.outside:
-		return fmt.Sprintf("%s. Stop it with rc kill %s, then delete those files", text, j.ID())
-	case j.State.Terminal():
-		return fmt.Sprintf("%s. If you no longer need its files, delete them: rc files %s --delete", text, j.ID())
-	case j.Kind != model.KindJob || !j.HasDirectory():
-		return fmt.Sprintf("%s. To stop it, run: rc kill %s", text, j.ID())
+// fullDiskTextFor returns the message that rejects a job of the user reader. Unlike the alarm, it
+// says who can free space, and how.
+func (c *Controller) fullDiskTextFor(reader string) string {
+	if d, cause := c.ownDiskCause(); d != nil {
+		return c.refusesJobsText() + cause.text() + ". " + cause.remedyFor(reader, d.hosts[0])
 	}
-	return fmt.Sprintf("%s. To stop it and delete its files, run: rc kill %s; rc wait %[2]s; rc files %[2]s --delete", text, j.ID())
+	return c.refusesJobsText() + freeOwnDisk
+}
+
+const freeOwnDisk = "free space on that disk. Users can still stop jobs and delete their own results and volumes"
+
+func (c *Controller) refusesJobsText() string {
+	return fmt.Sprintf("controller %s accepts no new jobs, because the disk of %s is full; ", c.config.NodeID, c.config.DataDir)
+}
+
+// ownDiskCause returns this controller's disk as a GPU host on the same machine reports it. The
+// disk is nil if there is no such host, or no user is responsible for the lack of space.
+func (c *Controller) ownDiskCause() (*lowDisk, diskCause) {
+	view := c.machine.View()
+	for _, d := range lowDisks(c.hub.Contacts(), view) {
+		if cause := causeOf(d.Disk, view.Job); d.is(c.node.DiskID()) && cause.use.User != "" {
+			return d, cause
+		}
+	}
+	return nil, diskCause{}
 }
 
 // socketRetry is the pause between two attempts to create the socket on a full disk.

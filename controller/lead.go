@@ -71,6 +71,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 	defer c.alarms.clear(wire.AlarmHostClocks)
 	defer c.alarms.clear(wire.AlarmDuplicateHost)
 	defer c.alarms.clear(wire.AlarmHostDisk)
+	defer c.alarms.clear(wire.AlarmDiskSpace)
 	for clock.Tick(ctx, sweepEvery) == nil {
 		now := time.Now()
 		if late := now.Sub(last); late > maxTickDelay {

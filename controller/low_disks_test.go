@@ -3,98 +3,172 @@ package controller
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"rcd/model"
 	"rcd/session"
 	"rcd/wire"
 )
 
-const megabyte = 1_000_000
+const (
+	megabyte = 1_000_000
+	terabyte = 1_000_000 * megabyte
+)
 
-func jobsOfBob(number uint64) *model.Job {
+// bobsCluster knows bob's finished job j-7. Its host box2 refuses jobs with files.
+type bobsCluster struct{}
+
+func (bobsCluster) Job(number uint64) *model.Job {
 	if number != 7 {
 		return nil
 	}
 	return &model.Job{Number: 7, State: model.JobSucceeded, JobSpec: model.JobSpec{Submitter: "bob", Kind: model.KindJob}}
 }
 
-func TestALowDiskNamesItsLargestUserAndSuggestsNoDeletion(t *testing.T) {
-	volumes, weights := wire.StorageUse{User: "ann", VolumeBytes: 345 * megabyte}, wire.StorageUse{User: "bob", ResultBytes: 8 * megabyte}
-	eviction := &wire.LowDisk{ID: "data", Free: 47 * megabyte, Reserve: 40 * megabyte, AtRisk: 8 * megabyte, Jobs: 1, Largest: &wire.JobBytes{Job: 7, Bytes: 8 * megabyte}}
-	protected := &wire.LowDisk{Protected: &wire.ProtectedJobs{Jobs: 3, Bytes: 6 << 30, Largest: []wire.JobBytes{{Job: 7, Bytes: 3 << 30}, {Job: 9, Bytes: 2 << 30}}}}
-	host := func(name, share string, low *wire.LowDisk, usage ...wire.StorageUse) session.Contact {
-		disk := wire.Disk{ID: "data", Mount: "/data", Share: share, Usage: usage, Space: &wire.DiskSpace{Bytes: 400 * megabyte, FreeBytes: 47 * megabyte, Low: true}}
-		return session.Contact{Host: name, Attached: true, LowDisk: low, Storage: &wire.StorageReport{Disks: []wire.Disk{disk}}}
+func (bobsCluster) Inabilities(host string) []model.Inability {
+	if host != "box2" {
+		return nil
 	}
-	outdated := host("box", "", eviction, weights)
-	outdated.Storage.Disks[0].Space = &wire.DiskSpace{Bytes: 400 * megabyte, FreeBytes: 392 * megabyte}
+	return []model.Inability{{Ability: model.AbilityFiles}}
+}
+
+var (
+	annsVolumes = wire.StorageUse{User: "ann", VolumeBytes: 504 * megabyte}
+	bobsModel   = wire.StorageUse{User: "bob", ResultBytes: 8 * megabyte}
+)
+
+// jobDisk returns a low disk of 602 MB with job directories, as an agent of 0.9.0 reports it.
+func jobDisk(free int64, usage ...wire.StorageUse) wire.Disk {
+	space := &wire.DiskSpace{Bytes: 602 * megabyte, FreeBytes: free, Low: true}
+	return wire.Disk{ID: "data", Mount: "/data", Holds: []string{wire.HoldsResults}, Usage: usage, Space: space}
+}
+
+// volumeDisk returns a disk with only volumes, which its host calls low.
+func volumeDisk(share string, size, free int64, usage ...wire.StorageUse) wire.Disk {
+	space := &wire.DiskSpace{Bytes: size, FreeBytes: free, Low: true}
+	return wire.Disk{ID: "volumes", Mount: "/mnt", Share: share, Holds: []string{wire.HoldsVolumes}, Usage: usage, Space: space}
+}
+
+func hostWith(name string, low *wire.LowDisk, disks ...wire.Disk) session.Contact {
+	return session.Contact{Host: name, Attached: true, LowDisk: low, Storage: &wire.StorageReport{Disks: disks}}
+}
+
+func modelAtRisk() *wire.LowDisk {
+	job := wire.JobBytes{Job: 7, Bytes: 8 * megabyte}
+	return &wire.LowDisk{
+		ID: "data", Free: 85 * megabyte, Reserve: 60 * megabyte, AtRisk: job.Bytes, Jobs: 1, Largest: &job,
+		Endangered: &wire.ProtectedJobs{Jobs: 1, Bytes: job.Bytes, Largest: []wire.JobBytes{job}},
+	}
+}
+
+func diskAlarms(contacts ...session.Contact) (alarms []wire.Alarm) {
+	for _, d := range lowDisks(contacts, bobsCluster{}) {
+		alarms = append(alarms, d.alarm(bobsCluster{}.Job))
+	}
+	return alarms
+}
+
+func TestADiskAlarmHasOneCauseAndIsSeriousOnlyIfSomethingIsAtStake(t *testing.T) {
+	const minor, serious = wire.AlarmDiskSpace, wire.AlarmHostDisk
+	roomy := jobDisk(590*megabyte, bobsModel)
+	roomy.Space.Low = false
+	noInodes, cephInodes := volumeDisk("nas:/home", terabyte, terabyte/2), volumeDisk("mon:/", terabyte, terabyte/2)
+	noInodes.Space.LowInodes, noInodes.Space.Full = true, true
+	cephInodes.Space.LowInodes = true
+	large := jobDisk(0)
+	large.Space = &wire.DiskSpace{Bytes: 10 * terabyte, FreeBytes: terabyte * 9 / 10, Low: true}
 	for name, c := range map[string]struct {
-		contacts []session.Contact
-		want     []string
-		told     string
+		host          session.Contact
+		code, message string
+		warned        string
 	}{
-		"volumes beside a model": {[]session.Contact{host("box", "", eviction, volumes, weights)}, []string{"ann uses the most space: 345", "volumes", "1 finished job"}, "ann"},
-		"only volumes":           {[]session.Contact{host("box", "", nil, volumes)}, []string{"/data on box", "ann uses the most"}, "ann"},
-		"a share":                {[]session.Contact{host("a", "nas:/home", nil, volumes), host("b", "nas:/home", nil, volumes)}, []string{"the share nas:/home at /data on a, b is", ": 345"}, "ann"},
-		"other files":            {[]session.Contact{host("box", "", eviction, weights)}, []string{"does not manage take 345"}, ""},
-		"outdated usage":         {[]session.Contact{outdated}, []string{"has not measured take 345"}, ""},
-		"an old agent":           {[]session.Contact{{Host: "box", Attached: true, LowDisk: protected}}, []string{"bob's j-7 (3", "j-9 (2", "1 more"}, ""},
+		"full": {hostWith("box2", nil, jobDisk(266_000, annsVolumes)), serious,
+			"box2's disk is full, so jobs with files cannot start. ann's volumes use 504 of 602 MB", "ann"},
+		"refuses jobs just above the reserve": {hostWith("box2", nil, jobDisk(61*megabyte, annsVolumes)), serious,
+			"box2's disk is full, so jobs with files cannot start. ann's volumes use 504 of 602 MB", "ann"},
+		"low": {hostWith("box", nil, jobDisk(85*megabyte, annsVolumes)), minor,
+			"box's disk is nearly full (85.0 MB free). ann's volumes use 504 of 602 MB", "ann"},
+		"volumes beside a model": {hostWith("box", modelAtRisk(), jobDisk(85*megabyte, annsVolumes, bobsModel)), serious,
+			"box's disk is nearly full (85.0 MB free), so the only copy of the results of 1 finished job may be deleted. ann's volumes use 504 of 602 MB", "ann"},
+		"other files":    {hostWith("box", modelAtRisk(), jobDisk(85*megabyte, bobsModel)), serious, ". Files that rc does not manage use 509 of 602 MB", ""},
+		"outdated usage": {hostWith("box", modelAtRisk(), roomy), serious, ". Files that rc has not measured use 509 of 602 MB", ""},
+		"unknown owners": {hostWith("box", nil, jobDisk(85*megabyte, bobsModel, wire.StorageUse{ResultBytes: 500 * megabyte})), minor,
+			"owners are unknown use 500 of 602 MB", ""},
+		"snapshots":         {hostWith("box", &wire.LowDisk{ID: "data", Stalled: true}, jobDisk(85*megabyte)), serious, "snapshots", ""},
+		"no storage report": {session.Contact{Host: "box", Attached: true, LowDisk: modelAtRisk()}, serious, "may be deleted. bob's job j-7 uses 8.0 MB", ""},
+		"a quota at 92%": {hostWith("box", nil, roomy, volumeDisk("nas:/home/ann", terabyte, terabyte*8/100)), minor,
+			"the share nas:/home/ann is nearly full (80.0 GB free)", ""},
+		"a full share": {hostWith("box", nil, roomy, volumeDisk("nas:/home", 510*megabyte, 0, annsVolumes)), serious,
+			"the share nas:/home is full, so jobs that write to it can fail. ann's volumes use 504 of 510 MB", "ann"},
+		"no inodes": {hostWith("box", nil, roomy, noInodes), serious, "is out of inodes", ""},
+
+		"0.9.0 with 80 TB free":       {host: hostWith("box", nil, roomy, volumeDisk("nas:/data", 1000*terabyte, 80*terabyte))},
+		"0.9.0 with 900 GB for jobs":  {host: hostWith("box", &wire.LowDisk{ID: "data", Free: large.Space.FreeBytes, Jobs: 1}, large)},
+		"0.9.0 with the size of s3fs": {host: hostWith("box", nil, roomy, volumeDisk("s3fs", -1<<24, 0))},
+		"0.9.0 with CephFS":           {hostWith("box", nil, roomy, cephInodes), minor, "low on inodes", ""},
+		"0.9.0 with squashfs":         {hostWith("box", nil, roomy, volumeDisk("", terabyte, 0)), minor, "box's disk /mnt is full or read-only", ""},
 	} {
-		disks := lowDisks(c.contacts)
-		text, warnings := lowDisksText(disks, jobsOfBob), userWarnings(disks, jobsOfBob)
-		alarm, first := lowDisksAlarm(disks, jobsOfBob, time.Time{}), c.contacts[0].Host
-		if alarm.Command != "rc describe "+first || (alarm.Host == first) != (len(c.contacts) == 1) {
-			t.Errorf("%s: got %+v, want a command for %s, and a host only if there is no other", name, alarm, first)
+		alarms := diskAlarms(c.host)
+		if c.code == "" {
+			if len(alarms) > 0 {
+				t.Errorf("%s: got %+v, want no alarm", name, alarms)
+			}
+			continue
 		}
-		for _, want := range c.want {
-			if !strings.Contains(text, want) {
-				t.Errorf("%s: %q lacks %q", name, text, want)
+		if len(alarms) != 1 {
+			t.Errorf("%s: got %+v, want one alarm", name, alarms)
+			continue
+		}
+		a := alarms[0]
+		if a.Code != c.code || !strings.Contains(a.Message, c.message) || a.Command != "rc describe "+c.host.Host {
+			t.Errorf("%s: got %+v, want %s with %q", name, a, c.code, c.message)
+		}
+		if strings.Count(a.Message, ". ") > 1 || (wire.Problem{Code: a.Code}).Minor() != (c.code == minor) {
+			t.Errorf("%s: %+v has more than two sentences, or the wrong impact", name, a)
+		}
+		warnings := userWarnings(lowDisks([]session.Contact{c.host}, bobsCluster{}), bobsCluster{}.Job)
+		if warnings["bob"] != "" || (c.warned != "" && !strings.Contains(warnings[c.warned], "rc volume list --all")) {
+			t.Errorf("%s: got the warnings %q, want one for %q", name, warnings, c.warned)
+		}
+	}
+}
+
+func TestEachDiskAndStageHasItsOwnAlarmButAShareHasOne(t *testing.T) {
+	share := volumeDisk("nas:/home", 602*megabyte, 85*megabyte, annsVolumes)
+	low := jobDisk(85 * megabyte)
+	keys := map[string]bool{}
+	for _, alarms := range [][]wire.Alarm{
+		diskAlarms(hostWith("a", nil, low, share), hostWith("b", nil, low, share)),
+		diskAlarms(hostWith("a", modelAtRisk(), low, share)),
+		diskAlarms(hostWith("b", nil, low, share), hostWith("a", nil, jobDisk(0))),
+	} {
+		for _, a := range alarms {
+			keys[a.Code+" "+a.Subject] = true
+			if a.Subject == share.Share && !strings.Contains(a.Message, "504 of 602 MB") {
+				t.Errorf("want ann's volumes counted once: %q", a.Message)
 			}
 		}
-		if len(disks) != 1 || strings.Contains(text, "--delete") || strings.Contains(text, "j-7 uses") {
-			t.Errorf("%s: want one disk, and neither blame nor a deletion for j-7: %q", name, text)
-		}
-		if warnings["bob"] != "" || (c.told != "" && !strings.Contains(warnings[c.told], "rc volume list --all")) {
-			t.Errorf("%s: got the warnings %q, want one for %q", name, warnings, c.told)
-		}
+	}
+	if len(keys) != 5 {
+		t.Errorf("got the alarms %v, want one for the share, one for b and three for a", keys)
+	}
+}
+
+func TestStorageNamesTheOwnersOfResultsAtRisk(t *testing.T) {
+	host := hostWith("box2", modelAtRisk(), jobDisk(85*megabyte))
+	want := wire.DiskJob{JobID: "j-7", User: "bob", Bytes: 8 * megabyte}
+	if got := disksOf(host, bobsCluster{})[0].Cleanup.AtRisk; got.Jobs != 1 || got.Largest[0] != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if d := host.Storage.Disks[0]; d.Cleanup != nil || d.IsFull() {
+		t.Errorf("the host's report was modified: %+v", d)
 	}
 }
 
 func TestOnlyTheOwnerOfAJobIsToldHowToDeleteItsFiles(t *testing.T) {
-	cause := (&lowDisk{eviction: &wire.LowDisk{Largest: &wire.JobBytes{Job: 7, Bytes: megabyte}}}).cause(jobsOfBob)
+	disk := wire.Disk{Cleanup: &wire.DiskCleanup{Largest: &wire.DiskJob{JobID: "j-7", Bytes: megabyte}}}
 	for reader, want := range map[string]bool{"bob": true, "ann": false, "": false} {
-		if text := cause.remedyFor(reader); strings.Contains(text, "rc files j-7 --delete") != want {
+		if text := causeOf(disk, bobsCluster{}.Job).remedyFor(reader, "box"); strings.Contains(text, "rc files j-7 --delete") != want {
 			t.Errorf("%q reads %q", reader, text)
-		}
-	}
-}
-
-func TestALowDiskNamesTheOwnersOfResultsAtRisk(t *testing.T) {
-	for want, endangered := range map[string]*wire.ProtectedJobs{
-		"They belong to bob,": {Jobs: 1, Largest: []wire.JobBytes{{Job: 7}}},
-		"Some belong to bob.": {Jobs: 2, Largest: []wire.JobBytes{{Job: 9}, {Job: 7}}},
-		"Their owners can":    nil,
-	} {
-		disk := &lowDisk{eviction: &wire.LowDisk{Jobs: 2, Endangered: endangered}}
-		if text := strings.Join(disk.riskSentences(jobsOfBob), ". "); !strings.Contains(text, want) {
-			t.Errorf("%q lacks %q", text, want)
-		}
-	}
-}
-
-func TestNobodyIsAskedToFreeSpaceWhileMostOfTheDataHasNoKnownOwner(t *testing.T) {
-	space := &wire.DiskSpace{Bytes: 400 * megabyte, FreeBytes: 47 * megabyte, Low: true}
-	bob := wire.StorageUse{User: "bob", ResultBytes: 45 * megabyte}
-	for want, disk := range map[string]*lowDisk{
-		"owners are unknown take 300": {disk: wire.Disk{Space: space, Usage: []wire.StorageUse{bob, {ResultBytes: 300 * megabyte}}}},
-		"has not measured take 308":   {disk: wire.Disk{Space: space, Usage: []wire.StorageUse{bob}, Partial: true}},
-		"may take more":               {eviction: &wire.LowDisk{Largest: &wire.JobBytes{Job: 7, Bytes: 8 * megabyte}}}, // an older agent
-	} {
-		disk.hosts = []string{"box"}
-		text, warnings := lowDisksText([]*lowDisk{disk}, jobsOfBob), userWarnings([]*lowDisk{disk}, jobsOfBob)
-		if !strings.Contains(text, want) || strings.Contains(text, "Ask bob") || len(warnings) > 0 {
-			t.Errorf("got %q and the warnings %q, want %q and no request to bob", text, warnings, want)
 		}
 	}
 }

@@ -127,8 +127,12 @@ func (c *Controller) ownMetrics(ctx context.Context, emit metrics.Emit) {
 	s := c.RaftStatus(ctx)
 	emit(metricInfo, 1, s.Node, c.config.Version)
 	emit(metricSessions, float64(s.Attached))
+	raised := map[string]bool{} // a duplicate series would fail the scrape
 	for _, alarm := range s.Alarms {
-		emit(metricAlarms, 1, alarm.Code)
+		raised[alarm.Code] = true
+	}
+	for code := range raised {
+		emit(metricAlarms, 1, code)
 	}
 	emit(metricLeader, metrics.Bool(c.Leader().Self))
 	emit(metricTerm, float64(s.Term))

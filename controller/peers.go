@@ -43,7 +43,7 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 		response.Copies = c.copier.Lengths()
 	}
 	response.Loads = c.hub.GPULoads(report.LoadsOf)
-	response.Storage = c.hub.Storage(report.StorageOf)
+	response.Storage = c.storageOf(report.StorageOf)
 	for node, r := range c.clocks.known() {
 		response.Clocks = append(response.Clocks, api.PeerClock{
 			Node: node, OffsetMS: r.offset.Milliseconds(), AgoMS: time.Since(r.at).Milliseconds(),
@@ -109,7 +109,7 @@ func (c *Controller) GPULoads(ctx context.Context, hosts []string) map[string]ma
 func (c *Controller) Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport {
 	leader := c.Leader().ID
 	if leader == "" || leader == c.config.NodeID {
-		return c.hub.Storage(hosts)
+		return c.storageOf(hosts)
 	}
 	ctx, cancel := context.WithTimeout(ctx, contactEvery)
 	defer cancel()

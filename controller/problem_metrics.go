@@ -15,7 +15,7 @@ var metricProblems = metrics.Gauge("rc_problems", "Problems that rc status lists
 func (c *Controller) problemMetrics(ctx context.Context, emit metrics.Emit) {
 	counts := map[[4]string]int{} // a duplicate series would fail the scrape
 	for _, p := range c.exportedProblems(ctx) {
-		subject := cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service, p.Rack)
+		subject := cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service, p.Rack, p.Subject)
 		impact := "major"
 		if p.Minor() {
 			impact = "minor"

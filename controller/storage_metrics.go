@@ -10,7 +10,7 @@ import (
 var (
 	metricDiskSize = metrics.Gauge("rc_disk_size_bytes", "Size of a disk that jobs write to. A network share has one series, without a host.", "host", "disk")
 	metricDiskFree = metrics.Gauge("rc_disk_free_bytes", "Free space on a disk that jobs write to.", "host", "disk")
-	metricDiskLow  = metrics.Gauge("rc_disk_low", "1 if a disk that jobs write to is nearly full.", "host", "disk")
+	metricDiskLow  = metrics.Gauge("rc_disk_low", "1 if a disk that jobs write to is nearly full, or full.", "host", "disk")
 	metricUserData = metrics.Gauge("rc_storage_used_bytes", "Measured space that a user's volumes, results or environments take on all hosts.", "user", "kind")
 )
 
@@ -21,7 +21,7 @@ func storageMetrics(contacts []session.Contact, emit metrics.Emit) {
 		if !h.Attached {
 			continue
 		}
-		for _, d := range disksOf(h) {
+		for _, d := range reportedDisks(h) {
 			totals.Add(d)
 			labels := [2]string{h.Host, d.Mount}
 			if d.Share != "" {

@@ -166,7 +166,7 @@ func linkOf(p wire.Problem) string {
 		return pathOf("hosts", host)
 	case p.Code == wire.ProblemRackSilent:
 		return rackLink(p.Rack)
-	case p.Code == wire.AlarmHostDisk:
+	case p.Code == wire.AlarmHostDisk, p.Code == wire.AlarmDiskSpace:
 		return "/storage"
 	case p.Service != "":
 		return pathOf("services", p.Service)

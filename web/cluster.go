@@ -24,8 +24,8 @@ type clusterPage struct {
 	Alerts    []alert
 	Raft      *wire.RaftStatus
 	Members   []member
-	Racks     bool        // a controller has a rack; Members is grouped by them
-	Hosts     []wire.Host // first those that are not ready
+	Racks     bool      // a controller has a rack; Members is grouped by them
+	Hosts     []hostRow // first those that are not ready, then those with a low disk
 	MoreHosts int
 	Groups    []wire.Group
 	Log       []logLine // newest first
@@ -70,6 +70,8 @@ func (v *visit) cluster() (any, error) {
 		return nil, err
 	}
 	builds := map[string]string{}
+	var hosts []wire.Host
+	var troubles map[string]string
 	_ = inParallel( // they need a leader, and the page is most useful without one
 		func() error {
 			if members, err := v.Members(v.ctx); err == nil {
@@ -79,9 +81,13 @@ func (v *visit) cluster() (any, error) {
 			}
 			return nil
 		},
-		into(v, &p.Hosts, v.Hosts),
+		into(v, &hosts, v.Hosts),
+		into(v, &troubles, v.diskTroubles),
 		into(v, &p.Groups, v.Groups),
 	)
+	for _, h := range hosts {
+		p.Hosts = append(p.Hosts, hostRow{h, troubles[h.Name]})
+	}
 	p.Alerts = v.alerts(p.Status)
 	p.addMembers(peers, builds)
 	p.addLog(log, before, q)
@@ -111,7 +117,9 @@ func (p *clusterPage) addMembers(peers []wire.RaftPeer, builds map[string]string
 		p.Members = append(p.Members, m)
 	}
 	order := []wire.HostState{wire.HostUnreachable, wire.HostUnknown, wire.HostDraining, wire.HostDrained, wire.HostReady}
-	slices.SortStableFunc(p.Hosts, func(a, b wire.Host) int { return slices.Index(order, a.State) - slices.Index(order, b.State) })
+	slices.SortStableFunc(p.Hosts, func(a, b hostRow) int {
+		return cmp.Or(slices.Index(order, a.State)-slices.Index(order, b.State), b.diskUrgency()-a.diskUrgency())
+	})
 	p.MoreHosts = max(len(p.Hosts)-hostsOnCluster, 0)
 	p.Hosts = p.Hosts[:len(p.Hosts)-p.MoreHosts]
 }

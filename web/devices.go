@@ -16,11 +16,12 @@ import (
 // hostGroup is a host with its devices.
 type hostGroup struct {
 	wire.Host
-	Devices   []wire.DeviceView
-	Inventory string // the hardware of all its devices
-	Uniform   bool   // they are all the same
-	Groups    []deviceGroup
-	Sampled   bool // it has jobs, whose use of GPUs changes without events
+	DiskTrouble string // see wire.HostStorage.Trouble
+	Devices     []wire.DeviceView
+	Inventory   string // the hardware of all its devices
+	Uniform     bool   // they are all the same
+	Groups      []deviceGroup
+	Sampled     bool // it has jobs, whose use of GPUs changes without events
 }
 
 // show sets the groups of the devices.
@@ -47,7 +48,9 @@ func (v *visit) devices() (any, error) {
 	p := devicesPage{Text: strings.TrimSpace(q.Get("q")), OnlyFree: q.Get("free") != "", MayHold: v.me.Role != "viewer" && !v.stale}
 	var hosts, shown []hostGroup
 	var timeline *wire.Timeline
+	var troubles map[string]string
 	err := inParallel(
+		into(v, &troubles, v.diskTroubles),
 		into(v, &hosts, func(context.Context) ([]hostGroup, error) { return v.groups("") }),
 		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, "0s", "") }),
 	)
@@ -57,6 +60,7 @@ func (v *visit) devices() (any, error) {
 	var devices []wire.DeviceView
 	for _, h := range hosts {
 		p.HasRacks = p.HasRacks || h.Rack != ""
+		h.DiskTrouble = troubles[h.Name]
 		all := h.Devices
 		h.Devices = nil
 		for _, d := range all {
@@ -202,6 +206,7 @@ func (v *visit) host() (any, error) {
 		return nil, &client.APIError{Status: 404, Code: wire.CodeNotFound, Message: fmt.Sprintf("There is no host %q.", name)}
 	}
 	p := hostPage{hostGroup: groups[at], Storage: v.hostDisks(name), Admin: v.admin() && !v.stale}
+	p.DiskTrouble = p.Storage.Trouble
 	timeline, err := v.Timeline(v.ctx, "24h", name)
 	if err != nil {
 		return nil, err

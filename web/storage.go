@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"slices"
 
 	"rcd/wire"
@@ -19,6 +20,7 @@ type storagePage struct {
 type hostDisks struct {
 	Host    string
 	Unknown string
+	Trouble string // see wire.HostStorage.Trouble
 	Disks   []disk
 }
 
@@ -55,7 +57,7 @@ func (v *visit) hostDisks(host string) hostDisks {
 }
 
 func disksOf(h wire.HostStorage) hostDisks {
-	shown := hostDisks{Host: h.Host}
+	shown := hostDisks{Host: h.Host, Trouble: h.Trouble()}
 	switch {
 	case h.State == wire.StorageUnreachable:
 		shown.Unknown = "the host is unreachable"
@@ -73,7 +75,7 @@ func disksOf(h wire.HostStorage) hostDisks {
 
 func (h hostDisks) urgency() int {
 	switch {
-	case slices.ContainsFunc(h.Disks, disk.IsLow):
+	case h.Trouble != "":
 		return 2
 	case h.Unknown != "", slices.ContainsFunc(h.Disks, func(d disk) bool { return d.Space == nil }):
 		return 1
@@ -89,3 +91,25 @@ func (d disk) Largest() []wire.StorageUse { return d.Usage[:min(len(d.Usage), us
 
 // Users returns all the usage of a disk.
 func (d disk) Users() storageUsers { return storageUsers{d.Usage, d.Partial} }
+
+// hostRow is a host with what its state word does not say about its disks.
+type hostRow struct {
+	wire.Host
+	DiskTrouble string // see wire.HostStorage.Trouble
+}
+
+func (h hostRow) diskUrgency() int {
+	return slices.Index([]string{"", wire.TroubleDiskLow, wire.TroubleDiskFull}, h.DiskTrouble)
+}
+
+// diskTroubles returns wire.HostStorage.Trouble by host. It omits hosts whose disks are unknown,
+// because pages are useful without them.
+func (v *visit) diskTroubles(ctx context.Context) (map[string]string, error) {
+	troubles := map[string]string{}
+	if s, err := v.Storage(ctx, ""); err == nil {
+		for _, h := range s.Hosts {
+			troubles[h.Host] = h.Trouble()
+		}
+	}
+	return troubles, nil
+}

@@ -49,3 +49,15 @@ func TestUnknownStorageIsNotShownAsEmpty(t *testing.T) {
 	delete(bodies, "/v1/storage") // an older controller
 	b.shows("/hosts/box0", 200, "Disk space is unknown", "!No volumes, results")
 }
+
+func TestAFullDiskIsShownBesideTheStateOfItsHost(t *testing.T) {
+	bodies := lab(1, 1, 1)
+	b := open(t, &fakeAPI{bodies: bodies}, false)
+	for _, path := range []string{"/cluster", "/devices", "/hosts/box0"} {
+		space := &wire.DiskSpace{Bytes: 602e6, FreeBytes: 266e3, Low: true, Full: true}
+		bodies["/v1/storage"] = wire.Storage{Hosts: []wire.HostStorage{{Host: "box0", State: wire.StorageReported, Disks: []wire.Disk{{Mount: "/", Space: space}}}}}
+		b.shows(path, 200, `warn">ready</span> <a class="state bad"`, ">disk full<")
+		*space = wire.DiskSpace{Bytes: 602e6, FreeBytes: 500e6}
+		b.shows(path, 200, `!warn">ready<`, "!>disk full<", "!>disk low<")
+	}
+}

@@ -72,6 +72,8 @@ type Alarm struct {
 	Headline string         `json:"title,omitempty"`
 	Subject  string         `json:"subject,omitempty"`
 	Hosts    model.HostList `json:"hosts,omitempty"`
+	// PartOf is as in Problem.
+	PartOf string `json:"part_of,omitempty"`
 }
 
 // The codes of alarms.
@@ -83,7 +85,8 @@ const (
 	AlarmWebhookDropped   = "webhook_dropped"     // the webhook receiver has rejected some webhooks for good
 	AlarmClocks           = "clocks_differ"       // the clocks of the controllers differ by more than 2 s
 	AlarmHostClocks       = "host_clocks_differ"  // the clock of a host differs from those of the controllers by more than 2 s
-	AlarmHostDisk         = "host_disk_low"       // the disk of a host is so full that it may delete results
+	AlarmHostDisk         = "host_disk_low"       // a disk that jobs write to is full, or results on it are at risk
+	AlarmDiskSpace        = "disk_space_low"      // a disk that jobs write to is nearly full; a minor problem
 	AlarmDuplicateHost    = "duplicate_host"      // two running agents use the same host name
 	AlarmHostRefused      = "host_refused"        // the token of a host was lost with a lease table
 	AlarmOutputCopies     = "output_not_copied"   // a controller has no space for output copies

@@ -75,8 +75,9 @@ type Problem struct {
 	Rack       string `json:"rack,omitempty"`
 	// Service is the name of the service that has the problem.
 	Service string `json:"service,omitempty"`
-	// PartOf is the name of a silent rack whose problem includes this one. It is listed for programs that
-	// look for its code; show only that of the rack to people.
+	// PartOf is set if another problem includes this one. It names that problem's silent rack, or its host or
+	// controller with a full disk. This problem is listed for programs that look for its code; show only the
+	// other one to people.
 	PartOf string `json:"part_of,omitempty"`
 	// Replay is the progress of a Controller that is replaying its log.
 	Replay *Replay `json:"replay,omitempty"`
@@ -173,7 +174,7 @@ const (
 func (p Problem) Minor() bool {
 	switch p.Code {
 	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemEvicted, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames,
-		ProblemServiceUnready, ProblemRetryWaits, AlarmGaveUp:
+		ProblemServiceUnready, ProblemRetryWaits, AlarmGaveUp, AlarmDiskSpace:
 		return true
 	}
 	return false

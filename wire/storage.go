@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -34,6 +35,26 @@ type HostStorage struct {
 	Disks []Disk `json:"disks,omitempty"`
 }
 
+// The results of HostStorage.Trouble, which are shown beside a host's state.
+const (
+	TroubleDiskLow  = "disk low"
+	TroubleDiskFull = "disk full"
+)
+
+// Trouble describes the host's worst disk, or returns "" if no disk is known to be short of space.
+// s may be nil.
+func (s *HostStorage) Trouble() string {
+	switch {
+	case s == nil:
+		return ""
+	case slices.ContainsFunc(s.Disks, Disk.IsFull):
+		return TroubleDiskFull
+	case slices.ContainsFunc(s.Disks, func(d Disk) bool { return d.Condition() != "" }):
+		return TroubleDiskLow
+	}
+	return ""
+}
+
 // The values of HostStorage.State.
 const (
 	StorageReported    = "reported"
@@ -64,10 +85,66 @@ type Disk struct {
 	// ID identifies the disk, so that a controller on the same machine can tell whether it uses the
 	// same disk. It is the same kind of value as LowDisk.ID.
 	ID string `json:"-" cbor:"7,keyasint,omitempty"`
+	// Cleanup is omitted unless the host cannot free enough space without deleting results. The
+	// leader derives it from the host's LowDisk.
+	Cleanup *DiskCleanup `json:"cleanup,omitempty" cbor:"8,keyasint,omitempty"`
 }
 
-// IsLow reports whether the disk is known to be nearly full.
+// IsLow reports whether the disk is known to be nearly full, or full.
 func (d Disk) IsLow() bool { return d.Space != nil && d.Space.Low }
+
+// IsFull reports whether the disk is known to be full.
+func (d Disk) IsFull() bool { return d.Space != nil && d.Space.Full }
+
+// Condition returns the words that complete "the disk is", or "" if the disk has enough space.
+func (d Disk) Condition() string {
+	switch {
+	case d.IsFull() && d.Space.LowInodes:
+		return "out of inodes"
+	case d.IsFull():
+		return "full"
+	case !d.IsLow() && d.Cleanup == nil:
+		return ""
+	case d.Space == nil:
+		return "low on space"
+	case d.Space.LowInodes:
+		return "low on inodes"
+	case d.Space.FreeBytes == 0: // agents up to 0.9.0 also report read-only file systems
+		return "full or read-only"
+	}
+	return "nearly full"
+}
+
+// DiskCleanup describes what a host will and will not delete from a disk that is short of space.
+type DiskCleanup struct {
+	FreeBytes int64 `json:"free_bytes" cbor:"1,keyasint"`
+	// ReserveBytes is the free space below which the host deletes the results in AtRisk.
+	ReserveBytes int64 `json:"reserve_bytes" cbor:"2,keyasint"`
+	// Stalled is set if the host has stopped deleting results, because a deletion freed no space.
+	Stalled bool `json:"stalled,omitempty" cbor:"3,keyasint,omitempty"`
+	// AtRisk are the results that the host may delete although they are stored nowhere else.
+	AtRisk *DiskJobs `json:"at_risk,omitempty" cbor:"4,keyasint,omitempty"`
+	// Protected are the results that the host keeps even on a full disk.
+	Protected *DiskJobs `json:"protected,omitempty" cbor:"5,keyasint,omitempty"`
+	// Largest is the running or finished job that uses the most space, if any job uses much.
+	Largest *DiskJob `json:"largest,omitempty" cbor:"6,keyasint,omitempty"`
+	// Outside is set if Largest includes files that the job writes outside its directory.
+	Outside bool `json:"outside,omitempty" cbor:"7,keyasint,omitempty"`
+}
+
+// DiskJobs summarizes the files of some jobs on a disk.
+type DiskJobs struct {
+	Jobs    int       `json:"jobs" cbor:"1,keyasint"`
+	Bytes   int64     `json:"bytes" cbor:"2,keyasint"`
+	Largest []DiskJob `json:"largest,omitempty" cbor:"3,keyasint,omitempty"` // only the first few
+}
+
+// DiskJob is the space that one job's files take on a disk.
+type DiskJob struct {
+	JobID string `json:"job_id" cbor:"1,keyasint"`
+	User  string `json:"user,omitempty" cbor:"2,keyasint,omitempty"` // omitted if the job's record is gone
+	Bytes int64  `json:"bytes" cbor:"3,keyasint"`
+}
 
 // The values of Disk.Holds. StorageUse does not count the space that logs and containers take.
 const (
@@ -86,6 +163,8 @@ type DiskSpace struct {
 	Low bool `json:"low,omitempty" cbor:"3,keyasint,omitempty"`
 	// LowInodes is set if the disk is low on inodes, and not on bytes.
 	LowInodes bool `json:"low_inodes,omitempty" cbor:"4,keyasint,omitempty"`
+	// Full is set, together with Low, if so little is free that rc stores no more files on the disk.
+	Full bool `json:"full,omitempty" cbor:"5,keyasint,omitempty"`
 }
 
 // StorageUse is the space that the data of one user takes.

@@ -38,7 +38,7 @@ groups:
           summary: The cluster does not survive the loss of one of its racks.
           description: Run `rc status`, which names the rack, and the controller to move or to start.
       - alert: RcAlarm
-        expr: rc_alarms > 0 unless (rc_alarms{code="write_off_withheld"} and on () sum(rc_rack_silent) == 1)
+        expr: rc_alarms{code!~"disk_space_low|host_disk_low"} > 0 unless (rc_alarms{code="write_off_withheld"} and on () sum(rc_rack_silent) == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -140,7 +140,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Disk {{ $labels.disk }}{{ with $labels.host }} on {{ . }}{{ end }} is nearly full.
-          description: Run `rc status`, which names the largest user and any results at risk. Ask that user to free space.
+          description: Run `rc status`, which names the largest user. Ask that user to free space.
+      - alert: RcHostDiskCritical
+        expr: max by (subject) (rc_problems{code="host_disk_low", part_of=""})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A disk of {{ $labels.subject }} is full, or results on it are at risk.
+          description: Run `rc status`, then `rc describe HOST`, which lists the results at risk and their owners.
       - alert: RcHostUnable
         expr: rc_host_unable == 1
         for: 5m

@@ -96,7 +96,7 @@ func TestASweepOnASmallDiskCostsNoResults(t *testing.T) {
 		head -c 5M /dev/zero >> big || exit 1
 	done`
 	c.MustRC("wait", c.submit(newProject(t, 1000).onSmall("gpu1", write, "--as", "bob")...))
-	c.statusHas("nearly full", false)
+	c.statusHas("small's disk", false)
 	c.WaitReady(4)
 }
 
@@ -110,7 +110,7 @@ func TestAFullHostWarnsAndThenDeletesFromTheUserWhoHasTheMost(t *testing.T) {
 	leave(t, small, 15)
 	c.statusHas("of 2 finished jobs", true)
 	leave(t, small, 5)
-	c.statusHas("nearly full", false)
+	c.statusHas("small's disk", false)
 	c.wantResult(model+":model", "weights\n", "--as", "bob")
 	c.wantRefusal("because its disk was full", "cp", large+":out", t.TempDir())
 	c.MustRC("cp", large+":/tmp/other5", t.TempDir())
@@ -203,7 +203,7 @@ func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *t
 	job := c.submit(p.onSmall("gpu0", "mkdir out; echo loss > out/log; echo 60 > step; cat /dev/zero > ckpt", "--results", "out")...)
 	advice := "rc files " + job + " --delete"
 	c.says(t, 1, []string{"3 files", advice}, "wait", job)
-	c.statusHas(job+" uses the most", true)
+	c.statusHas(job+" uses ", true)
 	c.statusHas("--delete", false)
 	c.wantResult(job+":step", "60\n")
 
@@ -215,7 +215,7 @@ func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *t
 	c.says(t, 0, []string{"no host stores"}, "files", job, "--delete")
 	c.wantResult(job+":out/log", "loss\n")
 	c.says(t, 0, []string{"ran rc files --delete"}, "files", job)
-	c.statusHas("nearly full", false)
+	c.statusHas("small's disk", false)
 	little := c.submit(p.onSmall("gpu0", "echo 1 > step; exit 3")...)
 	if _, stderr, code := c.exitOf("", "wait", little); code != 3 || strings.Contains(stderr, "--delete") {
 		t.Errorf("rc wait exits with %d for a job with small results, want 3 and no advice to delete them:\n%s", code, stderr)

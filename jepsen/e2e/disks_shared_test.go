@@ -69,7 +69,7 @@ func TestAJobThatKeepsTheDiskOfTheControllerFullCanBeStopped(t *testing.T) {
 			bystander := c.submit("run", "--detach", "-d", "box:gpu1", "--", "sleep", "1000")
 			c.state(bystander, "running")
 			job := c.submit("run", "-n", "--detach", "--as", "ann", "--sync", dirWith(t, "input", ""), "-d", "box:gpu0", "--", "sh", "-c", program)
-			named := "the disk of " + dataDir + " is full; ann's job " + job + " uses the most"
+			named := "the disk of " + dataDir + " is full; ann's job " + job + " uses "
 			c.refusedSubmit(named)
 
 			// Far more than the free pages of the log.
@@ -104,7 +104,7 @@ func TestAJobThatKeepsTheDiskOfTheControllerFullCanBeStopped(t *testing.T) {
 				t.Errorf("a job printed %q", out)
 			}
 			c.Eventually("the socket, and the end of the alarm", func() error {
-				if out, _, _ := c.exitOf("", "status"); strings.Contains(oneLine(out), "uses the most") || strings.Contains(oneLine(out), "no new jobs") {
+				if out, _, _ := c.exitOf("", "status"); strings.Contains(oneLine(out), job+" uses ") || strings.Contains(oneLine(out), "no new jobs") {
 					return errors.New(out)
 				}
 				_, err := os.Stat(filepath.Join(n.DataDir, "api.sock"))
@@ -120,7 +120,7 @@ func TestAJobThatFillsTheDiskOutsideOfItsDirectoryIsNamed(t *testing.T) {
 	c, _ := startOnOneDisk(t)
 	job := c.submit("run", "--detach", "--as", "ann", "-d", "box:gpu0", "--", "sh", "-c",
 		`exec 3> /tmp/big; while :; do cat /dev/zero >&3; printf x >&3; sleep 0.01; done 2> /dev/null`)
-	if message := c.refusedSubmit("ann's job "+job+" uses the most", "--as", "ann"); strings.Contains(message, "--delete") {
+	if message := c.refusedSubmit("ann's job "+job+" uses ", "--as", "ann"); strings.Contains(message, "--delete") {
 		t.Errorf("the deletion of its results would not help: %s", message)
 	}
 	c.MustRC("kill", job)

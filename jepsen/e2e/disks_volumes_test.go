@@ -15,10 +15,10 @@ func TestVolumesThatFillADiskAreChargedToTheirOwner(t *testing.T) {
 	// This leaves 15%, which is between the warning threshold and the reserve.
 	ann.must(`rc run sh -c 'head -c $(stat -f -c "%a %b %S" . | (read free size block; echo $(((free - size * 15 / 100) * block)))) /dev/zero > data/big'`)
 
-	c.statusHas("ann uses the most space", true)
+	c.statusHas("ann's volumes use", true)
 	status, _, _ := c.exitOf("", "status")
-	if status = oneLine(status); !strings.Contains(status, "of volumes") || strings.Contains(status, "--delete") {
-		t.Errorf("want the volumes named, and no deletion: %s", status)
+	if status = oneLine(status); !strings.Contains(status, "nearly full") || strings.Contains(status, "--delete") {
+		t.Errorf("want a low disk, and no deletion: %s", status)
 	}
 	c.Eventually("a complete measurement", func() error {
 		if out := bob.must("rc describe box -o json"); strings.Contains(out, `"partial"`) {

@@ -98,7 +98,7 @@ func (s *site) fillDiskWithVolumes() symptom {
 	size := (disk.Free.Bytes - disk.Size.Bytes*14/100) / checkpoints
 	job := s.train(s.bob, "", fmt.Sprintf("for n in $(seq %d); do head -c %d /dev/zero >runs/epoch-$n.pt; done", checkpoints, size))
 	s.bob.must("rc wait " + job)
-	return symptom{code: wire.AlarmHostDisk, subject: "node2", names: []string{"node2", "bob", "ann"}, innocent: model}
+	return symptom{code: wire.AlarmHostDisk, subject: "node2", names: []string{"node2", "bob"}, innocent: model, details: []string{"ann's " + model}}
 }
 
 func (s *site) floodWithReads() symptom {

@@ -37,6 +37,7 @@ var incidents = []struct {
 	{stage: (*site).failGPU, alone: true},
 	{stage: (*site).loseHostWithVolume},
 	{stage: (*site).hangFileServer},
+	{stage: (*site).fillDiskCompletely},
 }
 
 // symptom is what rc status must report about an incident, in any wording.
@@ -46,6 +47,8 @@ type symptom struct {
 	subject string
 	// names must occur in the text of the problem.
 	names []string
+	// details must occur in the output of the commands that the operator runs next.
+	details []string
 	// innocent is a job that the problem must not name, or "".
 	innocent string
 	// unavailable: the cluster accepts no requests.
@@ -174,6 +177,11 @@ func (s *site) investigate(status wire.Status, want symptom) {
 		}
 		if o.code != wantCode || o.output == "" {
 			s.t.Errorf("want output and exit code %d:\n%s", wantCode, o)
+		}
+	}
+	for _, detail := range want.details {
+		if !slices.ContainsFunc(s.seen, func(o observation) bool { return strings.Contains(oneLine(o.output), detail) }) {
+			s.t.Errorf("no command shows %q", detail)
 		}
 	}
 }

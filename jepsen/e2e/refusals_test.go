@@ -63,7 +63,7 @@ func TestAnArraySucceedsBesideAFullDiskAndABrokenEngine(t *testing.T) {
 	if err := wait.Run(); err != nil || !strings.Contains(text.String(), "100 succeeded") {
 		t.Fatalf("rc wait: %v\n%s", err, text)
 	}
-	c.wantWords([]string{"status"}, "degraded", "host bad cannot run jobs with an image", "runc is missing", "host full cannot run jobs with files")
+	c.wantWords([]string{"status"}, "degraded", "host bad cannot run jobs with an image", "runc is missing", "full's disk is full, so jobs with files cannot start")
 	c.wantWords([]string{"hosts"}, "no jobs with an image", "no jobs with files")
 	c.WaitReady(6)
 
@@ -72,6 +72,7 @@ func TestAnArraySucceedsBesideAFullDiskAndABrokenEngine(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.statusHas("cannot run jobs", false)
+	c.statusHas("cannot start", false)
 	c.MustRC("run", "-n", "-d", "bad:gpu0", "--image", name, "--", "/bin/try", "print", "back")
 	c.MustRC("run", "-n", "-d", "full:gpu0", "--sync", p.dir, "--", "true")
 }
@@ -87,7 +88,7 @@ func TestAJobMovesFromAHostWithoutRoomForItsFiles(t *testing.T) {
 	c.says(t, 126, []string{"no host can start it", "small: ", "zed: it is drained"}, "run", "-n", "--select", "vram", "--sync", p.dir, "--", "true")
 
 	small.FillDisk(t)
-	c.statusHas("host small cannot run jobs with files", true)
+	c.statusHas("small's disk is full, so jobs with files cannot start", true)
 	_, metrics, err := c.Get(c.Leader(), "/metrics")
 	for _, want := range []string{`rc_host_unable{ability="files",host="small"} 1`, `rc_jobs_returned_total{cause="refused"} 2`} { // j-2 has returned for its last resort
 		if !strings.Contains(string(metrics), want) {
@@ -100,7 +101,7 @@ func TestQueuedJobsOutlastAFullDisk(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"small": 24}})
 	empty := c.AddHost("small", 1).FillDisk(t)
-	c.statusHas("host small cannot run jobs with files", true)
+	c.statusHas("small's disk is full, so jobs with files cannot start", true)
 	array := c.submit("run", "-n", "--detach", "-d", "small:gpu0", "--each", "seed=1-5", "--", "true")
 	c.Eventually("the refusal of the last job", func() error {
 		if out := c.MustRC("why", "j-5"); !strings.Contains(out, "refused it") {

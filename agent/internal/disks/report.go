@@ -85,6 +85,7 @@ func (r *Reporter) diskOf(places []*place) wire.Disk {
 	if first.hangs == "" && first.disk.HasSize() {
 		size, free := first.disk.Size.Bytes, max(first.disk.Free.Bytes, 0)
 		d.Space = &wire.DiskSpace{Bytes: size, FreeBytes: free, Low: r.isLow(first)}
+		d.Space.Full = d.Space.Low && first.disk.IsFull()
 		d.Space.LowInodes = d.Space.Low && free >= first.disk.Comfortable().Bytes
 	}
 	users, devices := map[string]wire.StorageUse{}, map[uint64]bool{}

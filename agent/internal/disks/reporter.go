@@ -167,6 +167,8 @@ func (p *place) record(found fileserver.Finding, disk *fileserver.Disk, isFixed 
 		p.hangs = found.Point
 	case disk == nil, disk.Mount.Personal, !found.Exists && !isFixed:
 		p.disk = nil
+	case disk.Mount.ReadOnly && !isFixed: // jobs cannot fill it, and an image such as squashfs is always full
+		p.disk = nil
 	default:
 		p.disk = disk
 	}

@@ -28,6 +28,7 @@ type host struct {
 	free       map[uint64]int64
 	copes      bool
 	hangs      bool
+	readOnly   bool
 	surveyTime time.Duration
 	jobs       []wire.StorageUse
 	volumes    []inventory.Use
@@ -60,7 +61,7 @@ func (h *host) Measure(_ context.Context, r fileserver.Request) (fileserver.Find
 		if h.hangs {
 			return fileserver.Finding{State: fileserver.Unresponsive, Point: "/home"}, nil
 		}
-		mount, device = mounttable.Mount{Device: "0:40", Point: "/home", Share: "nas:/home"}, homeDisk
+		mount, device = mounttable.Mount{Device: "0:40", Point: "/home", Share: "nas:/home", ReadOnly: h.readOnly}, homeDisk
 	}
 	disk := room.Disk{Device: device, Size: room.Space{Bytes: 1000}, Free: room.Space{Bytes: h.free[device]}}
 	return fileserver.Finding{Exists: true}, &fileserver.Disk{Mount: mount, Disk: disk}
@@ -162,6 +163,21 @@ func TestAReportSumsUpTheSmallUsers(t *testing.T) {
 		})[0].Usage
 		if rest := usage[len(usage)-1]; len(usage) != wire.MaxDiskUsers+1 || rest.User != "" || rest.ResultBytes != 500-wire.MaxDiskUsers {
 			t.Errorf("got %+v", usage)
+		}
+	})
+}
+
+func TestAShareWithoutFreeSpaceIsFullUnlessItIsReadOnly(t *testing.T) {
+	withHost(t, func(t *testing.T, h *host) {
+		h.Watch(Place{Dir: "/home/datasets", Holds: []string{wire.HoldsVolumes}})
+		if d := h.after(2*usageEvery, func() { h.free[homeDisk] = 150 })[1]; !d.IsLow() || d.IsFull() {
+			t.Errorf("got %+v, want a low share", d.Space)
+		}
+		if d := h.after(2*usageEvery, func() { h.free[homeDisk] = 0 })[1]; !d.IsFull() {
+			t.Errorf("got %+v, want a full share", d.Space)
+		}
+		if disks := h.after(2*usageEvery, func() { h.readOnly = true }); len(disks) != 1 {
+			t.Errorf("got %+v, want only the data disk", disks)
 		}
 	})
 }

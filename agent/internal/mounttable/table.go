@@ -20,6 +20,7 @@ type Mount struct {
 	Receives bool
 	// Personal reports whether a user other than root has mounted it through FUSE, as with sshfs.
 	Personal bool
+	ReadOnly bool
 }
 
 // localTypes depend on no server and no daemon.
@@ -64,6 +65,7 @@ func Parse(text string) (t Table) {
 		m.Receives = slices.ContainsFunc(fields[fixedFields:], func(tag string) bool {
 			return strings.HasPrefix(tag, "shared:") || strings.HasPrefix(tag, "master:")
 		})
+		m.ReadOnly = slices.Contains(strings.Split(fields[fixedFields-1], ","), "ro")
 		m.Personal = strings.HasPrefix(m.Type, "fuse") && hasUserOwner(after[strings.LastIndexByte(after, ' ')+1:])
 		t = append(t, m)
 	}

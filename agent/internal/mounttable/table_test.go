@@ -78,3 +78,14 @@ func TestFstabLinesCountCommentsAndBlanks(t *testing.T) {
 		}
 	}
 }
+
+func TestAMountIsReadOnlyByItsOwnOptions(t *testing.T) {
+	for line, want := range map[string]bool{
+		"2 1 7:0 / /mnt ro,nodev,relatime shared:3 - squashfs /dev/loop0 ro,errors=continue": true,
+		"2 1 8:1 / /mnt rw,relatime - ext4 /dev/sda1 rw,errors=remount-ro":                   false,
+	} {
+		if got := Parse(line + "\n")[0].ReadOnly; got != want {
+			t.Errorf("%s: got %v, want %v", line, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/clock"
 	"rcd/model"
+	"rcd/wire"
 )
 
 const (
@@ -63,7 +65,7 @@ type problemWatch struct {
 
 // changes returns the commands that update the problems in the cluster state (stored) to match the
 // current ones (found). Once a problem has lasted for afterMS, its command sets Posted, which
-// triggers a webhook.
+// triggers a webhook. A full disk and results at risk cannot wait, so a second check is enough.
 func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowMS, afterMS int64) (out []command.ProblemSet) {
 	rows := map[string]*model.Problem{}
 	for _, p := range stored {
@@ -76,7 +78,7 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 			continue
 		case old == nil || old.SeenMS > nowMS: // the cluster time may have been set back
 			p.SeenMS = nowMS
-		case nowMS-old.SeenMS >= afterMS:
+		case nowMS-old.SeenMS >= afterMS, p.Code == wire.AlarmHostDisk:
 			p.SeenMS, p.Posted = old.SeenMS, true
 		default:
 			continue
@@ -85,7 +87,7 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 		out = append(out, command.ProblemSet{Problem: p})
 	}
 	for _, p := range stored {
-		if slices.ContainsFunc(machinesOf(p), func(name string) bool { return found.Silent[name] }) {
+		if isUnobservable(p, found.Silent) || continuesAsOneOf(p, found.Problems) {
 			w.seen[p.Key()] = time.Now()
 		}
 		if w.isGone(p) {
@@ -94,6 +96,14 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 		}
 	}
 	return out
+}
+
+// isUnobservable reports whether a problem may be absent only because its machines are silent.
+func isUnobservable(p *model.Problem, silent map[string]bool) bool {
+	if isAboutDisk(p) && p.Hosts != "" { // one host is enough to observe a share
+		return !slices.ContainsFunc(p.Hosts.Names(), func(host string) bool { return !silent[host] })
+	}
+	return slices.ContainsFunc(machinesOf(p), func(name string) bool { return silent[name] })
 }
 
 // machinesOf returns the names of the controllers and hosts that a problem concerns. For a problem
@@ -109,7 +119,11 @@ func machinesOf(p *model.Problem) []string {
 }
 
 func (w *problemWatch) isGone(p *model.Problem) bool {
-	if at, seen := w.seen[p.Key()]; seen {
+	at, seen := w.seen[p.Key()]
+	if isAboutDisk(p) {
+		return time.Since(cmp.Or(at, w.began)) >= diskGoneAfter
+	}
+	if seen {
 		return time.Since(at) >= goneAfter
 	}
 	if p.Subject == "" {

@@ -55,7 +55,7 @@ func TestTheMachineOfInitSurvivesItsIncidents(t *testing.T) {
 		while :; do cat /dev/zero >> big; printf x >> big; sleep 0.1; done 2> /dev/null`
 	job := ann.stdout("cd project; rc run --detach --sync . -- sh -c " + quote(fill))
 	const submit = "rc run --detach -- true"
-	named := "ann's job " + job + " uses the most"
+	named := "ann's job " + job + " uses "
 	ann.awaitFailure(submit, named)
 	ann.want("sudo systemctl restart rcd-serve")
 	refusal := ann.awaitFailure(submit, named)

@@ -21,7 +21,7 @@ var plainCodes = []string{
 	wire.AlarmWriteOffWithheld, wire.AlarmNoMajority, wire.AlarmMemberBehind, wire.AlarmClocks, wire.AlarmHostClocks,
 	wire.AlarmDuplicateHost, wire.AlarmHostRefused, wire.AlarmOutputCopies, wire.AlarmDisk, wire.AlarmGaveUp,
 	wire.AlarmSnapshot, wire.AlarmBackup, wire.AlarmDiskFull, wire.AlarmHostDisk, wire.AlarmDiskSlow, wire.ProblemLink,
-	wire.ProblemReplaying, wire.ProblemSlow, wire.ProblemElections,
+	wire.AlarmDiskSpace, wire.ProblemReplaying, wire.ProblemSlow, wire.ProblemElections,
 }
 
 func redactMessage(code, message string) string {

@@ -29,8 +29,8 @@ func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.Host
 		if h.Drain != nil && h.Drain.Reason != "" {
 			notes = append(notes, show(h.Drain.Reason))
 		}
-		notes = append(notes, inabilityNotes(h, show)...)
 		notes = append(notes, lowDiskNotes(storage[h.Name])...)
+		notes = append(notes, inabilityNotes(h, show)...)
 		if h.Through != "" {
 			notes = append(notes, "through "+h.Through)
 		}
@@ -47,16 +47,23 @@ func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.Host
 	state := func(h wire.Host, show func(string) string) string {
 		return human.WithNote(string(h.State), notes(h, show))
 	}
+	// While a disk is short of space, its free space matters more than versions and shares.
+	lowDisk := slices.ContainsFunc(hosts, func(h wire.Host) bool { return storage[h.Name].Trouble() != "" })
 	l := table.Listing[wire.Host]{
 		Short: func(h wire.Host) (map[string]string, string) {
-			cells := map[string]string{"STATE": string(h.State), "SHARES": h.Shares}
+			cells := map[string]string{"STATE": human.WithNote(string(h.State), storage[h.Name].Trouble()), "SHARES": h.Shares}
 			if h.Shares == allShares {
 				cells["SHARES"] = "all"
 			}
 			return cells, notes(h, human.Whole)
 		},
-		Name:  func(h wire.Host) string { return h.Name },
-		State: func(h wire.Host) string { return string(h.State) },
+		Name: func(h wire.Host) string { return h.Name },
+		State: func(h wire.Host) string {
+			if h.State == wire.HostReady && (storage[h.Name].Trouble() != "" || len(h.Cannot) > 0) {
+				return table.StateImpaired
+			}
+			return string(h.State)
+		},
 		Columns: []table.Column[wire.Host]{
 			{Heading: "HOST", In: table.AllTables, Cell: func(h wire.Host) string { return h.Name }},
 			{Heading: "GROUP", In: table.AllTables, OmitEmpty: true, Cell: func(h wire.Host) string { return h.Group }},
@@ -69,17 +76,17 @@ func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.Host
 			{Heading: "DEVICES", In: table.WideOnly, Cell: func(h wire.Host) string { return textfmt.DeviceRanges(h.Devices) }},
 			{Heading: "JOBS", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Jobs)) }},
 			{Heading: "JOBS", In: table.WideOnly, Cell: func(h wire.Host) string { return strings.Join(h.Jobs, ",") }},
-			{Heading: "VERSION", In: table.AllTables, Cell: func(h wire.Host) string { return h.Version }},
+			{Heading: "VERSION", In: table.AllTables, Droppable: lowDisk, Cell: func(h wire.Host) string { return h.Version }},
 		},
 	}
 	if slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Shares != "" }) {
-		l.Columns = append(l.Columns, table.Column[wire.Host]{Heading: "SHARES", In: table.AllTables, Cell: sharesText})
+		l.Columns = append(l.Columns, table.Column[wire.Host]{Heading: "SHARES", In: table.AllTables, Droppable: lowDisk, Cell: sharesText})
 	}
 	if slices.ContainsFunc(hosts, func(h wire.Host) bool { return len(h.Accounts) > 0 }) {
 		l.Columns = append(l.Columns, table.Column[wire.Host]{Heading: "ACCOUNT", In: table.AllTables, Cell: func(h wire.Host) string { return strings.Join(h.Accounts, ",") }})
 	}
 	if len(storage) > 0 {
-		l.Columns = append(l.Columns, diskColumns(storage)...)
+		l.Columns = append(l.Columns, diskColumns(storage, !lowDisk)...)
 	}
 	if slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Rack != "" }) {
 		l.Columns = slices.Insert(l.Columns, 1, table.Column[wire.Host]{Heading: "RACK", In: table.AllTables, Cell: func(h wire.Host) string { return h.Rack }})

@@ -52,21 +52,21 @@ func PrintHosts(w io.Writer, output string, now time.Time, all []Host) error {
 	return hostListing(now, hosts, storage).Print(w, output, hosts, nil)
 }
 
-// lowDiskNotes returns a note for each disk that is nearly full. s may be nil.
+// lowDiskNotes returns a note for each disk that is short of space. s may be nil.
 func lowDiskNotes(s *wire.HostStorage) (notes []string) {
 	if s == nil {
 		return nil
 	}
 	for _, d := range s.Disks {
-		if d.IsLow() {
-			notes = append(notes, "disk "+d.Mount+" nearly full")
+		if condition := d.Condition(); condition != "" {
+			notes = append(notes, strings.TrimSpace("disk "+d.Mount)+" "+condition)
 		}
 	}
 	return notes
 }
 
 // diskColumns returns the columns with the free space: for job directories, and in a wide table for each disk.
-func diskColumns(storage map[string]*wire.HostStorage) []table.Column[wire.Host] {
+func diskColumns(storage map[string]*wire.HostStorage, droppable bool) []table.Column[wire.Host] {
 	cell := func(text func([]wire.Disk) string) func(wire.Host) string {
 		return func(h wire.Host) string {
 			if s := storage[h.Name]; s != nil && len(s.Disks) > 0 {
@@ -76,7 +76,7 @@ func diskColumns(storage map[string]*wire.HostStorage) []table.Column[wire.Host]
 		}
 	}
 	return []table.Column[wire.Host]{
-		{Heading: "DISK FREE", In: table.NarrowOnly, Droppable: true, Cell: cell(func(disks []wire.Disk) string { return freeText(disks[0]) })},
+		{Heading: "DISK FREE", In: table.NarrowOnly, Droppable: droppable, Cell: cell(func(disks []wire.Disk) string { return freeText(disks[0]) })},
 		{Heading: "DISK FREE", In: table.WideOnly, Cell: cell(func(disks []wire.Disk) string {
 			var parts []string
 			for _, d := range disks {
@@ -88,10 +88,13 @@ func diskColumns(storage map[string]*wire.HostStorage) []table.Column[wire.Host]
 }
 
 func freeText(d wire.Disk) string {
-	if d.Space == nil {
-		return unknownSize
+	switch {
+	case d.Space != nil:
+		return textfmt.Size(d.Space.FreeBytes)
+	case d.Cleanup != nil:
+		return textfmt.Size(d.Cleanup.FreeBytes)
 	}
-	return textfmt.Size(d.Space.FreeBytes)
+	return unknownSize
 }
 
 // unknownDisks explains the states of a wire.HostStorage without disks.
@@ -146,14 +149,12 @@ func diskDetails(d wire.Disk) [][2]string {
 	if d.Share != "" {
 		name += " (share " + d.Share + ")"
 	}
+	if d.Cleanup != nil {
+		free = freeText(d)
+	}
 	used := unknownSize
 	if s := d.Space; s != nil {
 		free = textfmt.Size(s.FreeBytes) + " of " + textfmt.Size(s.Bytes)
-		if s.LowInodes {
-			free += ", but nearly out of inodes"
-		} else if s.Low {
-			free += ", nearly full"
-		}
 		var known int64
 		for _, u := range d.Usage {
 			known += u.Bytes()
@@ -167,5 +168,69 @@ func diskDetails(d wire.Disk) [][2]string {
 			used = textfmt.Size(known) + " by the users below, " + used
 		}
 	}
-	return [][2]string{{"Disk", name}, {"Holds", strings.Join(d.Holds, ", ")}, {"Free", free}, {"Used", used}}
+	if condition := d.Condition(); condition != "" {
+		free += ", " + condition
+	}
+	rows := [][2]string{{"Disk", name}, {"Holds", strings.Join(d.Holds, ", ")}, {"Free", free}, {"Used", used}}
+	return append(rows, cleanupDetails(d)...)
+}
+
+// cleanupDetails says which job fills a low disk, and which results its host will and will not delete.
+func cleanupDetails(d wire.Disk) (rows [][2]string) {
+	c := d.Cleanup
+	if c == nil {
+		return nil
+	}
+	// A job is not the cause if a user has far more data elsewhere on the disk.
+	if c.Largest != nil && (len(d.Usage) == 0 || 2*c.Largest.Bytes >= d.Usage[0].Bytes()) {
+		text := diskJobText(*c.Largest)
+		if c.Outside {
+			text += ", including files outside its job directory"
+		}
+		rows = append(rows, [2]string{"Largest job", text})
+	}
+	if c.AtRisk != nil {
+		rows = append(rows, [2]string{"At risk", diskJobsText(c.AtRisk)},
+			[2]string{"", "These results are stored nowhere else. Their owners can download them with rc fetch or rc cp."})
+	}
+	if c.Protected != nil {
+		rows = append(rows, [2]string{"Protected", diskJobsText(c.Protected)},
+			[2]string{"", "The host keeps these results for now, even on a full disk. Their owners can delete them."})
+	}
+	switch {
+	case c.Stalled:
+		rows = append(rows, [2]string{"Cleanup", "stopped, because deleting results freed no space. Check the file system for snapshots."})
+	case c.AtRisk == nil:
+	case d.Space != nil && d.Space.LowInodes:
+		rows = append(rows, [2]string{"Cleanup", "deletes the results at risk when the inodes run out"})
+	case c.FreeBytes < c.ReserveBytes:
+		rows = append(rows, [2]string{"Cleanup", "deletes the results at risk until " + textfmt.Size(c.ReserveBytes) + " is free"})
+	default:
+		rows = append(rows, [2]string{"Cleanup", "deletes the results at risk if less than " + textfmt.Size(c.ReserveBytes) + " is free"})
+	}
+	return rows
+}
+
+func diskJobText(j wire.DiskJob) string {
+	text := fmt.Sprintf("%s (%s)", j.JobID, textfmt.Size(j.Bytes))
+	if j.User == "" {
+		return text
+	}
+	return j.User + "'s " + text
+}
+
+func diskJobsText(set *wire.DiskJobs) string {
+	text := textfmt.Size(set.Bytes) + " of " + textfmt.Count(set.Jobs, "finished job")
+	if len(set.Largest) == 0 {
+		return text
+	}
+	var names []string
+	for _, j := range set.Largest {
+		names = append(names, diskJobText(j))
+	}
+	text += ": " + strings.Join(names, ", ")
+	if more := set.Jobs - len(names); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
 }

@@ -34,9 +34,49 @@ func TestDisksFitEightyColumnsAndUnknownIsNotZero(t *testing.T) {
 			t.Errorf("too long, or with a size of zero: %q", line)
 		}
 	}
-	for _, want := range []string{"DISK FREE", "200.0 GB", "/data nearly full", "3.0 TB", "too old", "does not respond"} {
+	for _, want := range []string{"DISK FREE", "200.0 GB", "ready (disk low)", "/data nearly full", "3.0 TB", "too old", "does not respond"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the output lacks %q", want)
+		}
+	}
+}
+
+func TestAFullDiskIsShownBesideTheStateAtEightyColumns(t *testing.T) {
+	now := time.Now()
+	disk := wire.Disk{Mount: "/data", Space: &wire.DiskSpace{Bytes: 602e6, FreeBytes: 266e3, Low: true, Full: true}}
+	host := Host{
+		Host: wire.Host{
+			Name: "box2", State: wire.HostReady, LastContactAt: now, Version: "0.10.0-dev", Shares: "none", Accounts: []string{"per-user"},
+			Cannot: []wire.Inability{{Ability: "files", Detail: "no room on the disk of /data/jobs"}},
+		},
+		Storage: &wire.HostStorage{Disks: []wire.Disk{disk}},
+	}
+	var out strings.Builder
+	if err := PrintHosts(&table.Page{Writer: &out, Cols: 80}, "table", now, []Host{host}); err != nil {
+		t.Fatal(err)
+	}
+	if row := strings.Split(out.String(), "\n")[1]; !strings.Contains(row, "ready (disk full)") || !strings.HasSuffix(row, "266.0 kB") {
+		t.Errorf("want the problem and the free space in the host's row:\n%s", &out)
+	}
+}
+
+func TestTheDetailsOfALowDiskSayWhatItsHostWillDelete(t *testing.T) {
+	bobs := wire.DiskJob{JobID: "j-7", User: "bob", Bytes: 8e6}
+	one := &wire.DiskJobs{Jobs: 3, Bytes: 9e6, Largest: []wire.DiskJob{bobs}}
+	for want, cleanup := range map[string]wire.DiskCleanup{
+		"At risk 9.0 MB of 3 finished jobs: bob's j-7 (8.0 MB) and 2 more": {AtRisk: one},
+		"if less than 40.0 MB is free":                                     {AtRisk: one, FreeBytes: 47e6, ReserveBytes: 40e6},
+		"until 40.0 MB is free":                                            {AtRisk: one, FreeBytes: 1e6, ReserveBytes: 40e6},
+		"Protected 9.0 MB of 3 finished jobs: bob's j-7":                   {Protected: one},
+		"snapshots": {Stalled: true},
+		"bob's j-7 (8.0 MB), including files outside": {Largest: &bobs, Outside: true},
+	} {
+		var out strings.Builder
+		if err := PrintDisks(&out, &wire.HostStorage{Disks: []wire.Disk{{Mount: "/data", Cleanup: &cleanup}}}, time.Now(), false); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("want %q in:\n%s", want, &out)
 		}
 	}
 }

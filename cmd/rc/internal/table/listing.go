@@ -305,7 +305,11 @@ var stateColours = map[string]string{
 	"ready": green, "succeeded": green, "busy": cyan, "running": cyan, "assigned": cyan, "claimed": cyan,
 	"queued": yellow, "full": yellow, "unknown": yellow, "draining": yellow, "drained": yellow, "unreachable": red, "unhealthy": red, "failed": red, "killed": red, "lost": red, "timed out": red,
 	"free": green, "reserved": cyan, "for another group": yellow, "used outside rc": yellow, "without contact": yellow, "undeclared": yellow, "out of service": red,
+	StateImpaired: yellow,
 }
+
+// StateImpaired is the Listing.State of an item that has a problem, although its state word is good.
+const StateImpaired = "impaired"
 
 func (p *Page) paint(text, colour string) string {
 	if !p.Colours || colour == "" {

@@ -1,0 +1,179 @@
+package controller
+
+import (
+	"fmt"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// No user is blamed for a full disk if rc's data is less than 1/causeShare of the used space.
+const causeShare = 10
+
+// diskCause describes what is using the space on a disk.
+type diskCause struct {
+	size int64 // of the disk, or 0 if it is unknown
+	// use is the disk usage of the user with the most data. use.User is empty if that user is
+	// unknown or has too little data to matter.
+	use wire.StorageUse
+	// job, if set, is the job that accounts for most of that user's data, and use covers only its
+	// files. outside is set if those files are outside the job's directory.
+	job     *model.Job
+	outside bool
+	// other is the used space, in bytes, that rc does not manage or has not measured. It is 0
+	// unless it exceeds the size of rc's measured data.
+	other   int64
+	partial bool
+	// unowned is the size of rc's data whose owner is unknown. It is set only if that data is so
+	// large that no user can be blamed.
+	unowned int64
+}
+
+func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
+	if d.Space != nil && d.Space.LowInodes { // sizes do not show who uses the most inodes
+		return diskCause{}
+	}
+	c := diskCause{partial: d.Partial}
+	var known int64
+	for _, u := range d.Usage {
+		known += u.Bytes()
+	}
+	if len(d.Usage) > 0 && d.Usage[0].User != "" {
+		c.use = d.Usage[0]
+	}
+	if d.Cleanup != nil && d.Cleanup.Largest != nil {
+		number, _ := model.ParseJobID(d.Cleanup.Largest.JobID) // addCleanup has formatted it
+		j, bytes := jobs(number), d.Cleanup.Largest.Bytes
+		isMostOfUse := j != nil && j.Submitter == c.use.User && 2*bytes >= c.use.Bytes()
+		if isMostOfUse || (j != nil && bytes > c.use.Bytes()) {
+			c.use, c.job, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, d.Cleanup.Outside
+		}
+		if d.Cleanup.Outside {
+			known += bytes
+		}
+		known = max(known, bytes) // the per-user totals may be older than the job's measurement
+	}
+	if unowned := unownedBytes(d.Usage); unowned > 2*c.use.Bytes() { // 2*, because unowned can include c.job's own files
+		c.use, c.job, c.unowned = wire.StorageUse{}, nil, unowned
+	}
+	if d.Space == nil {
+		return c
+	}
+	c.size = d.Space.Bytes
+	used := d.Space.Bytes - d.Space.FreeBytes
+	if used-known > known {
+		c.other = used - known
+	}
+	mostlyUnmeasured := c.partial && c.other > 0 && !c.isRunning()
+	if known < used/causeShare || mostlyUnmeasured {
+		c.use, c.job = wire.StorageUse{}, nil
+	}
+	return c
+}
+
+// unownedBytes returns the size of the data whose owner the host has not recorded, such as job
+// directories that an older agent created. That data is in the last entry of usage, which names no
+// user. If the list is longer than wire.MaxDiskUsers, that entry also covers the users who did not
+// fit, so unownedBytes returns 0.
+func unownedBytes(usage []wire.StorageUse) int64 {
+	if len(usage) == 0 || len(usage) > wire.MaxDiskUsers || usage[len(usage)-1].User != "" {
+		return 0
+	}
+	return usage[len(usage)-1].Bytes()
+}
+
+func (c diskCause) isRunning() bool { return c.job != nil && !c.job.State.Terminal() }
+
+// largestKind returns the kind of data, such as volumes, of which the user has the most.
+func (c diskCause) largestKind() (kind string, bytes int64) {
+	switch u := c.use; {
+	case u.VolumeBytes >= max(u.ResultBytes, u.EnvironmentBytes):
+		return wire.HoldsVolumes, u.VolumeBytes
+	case u.ResultBytes >= u.EnvironmentBytes:
+		return wire.HoldsResults, u.ResultBytes
+	}
+	return wire.HoldsEnvironments, c.use.EnvironmentBytes
+}
+
+// mainText returns a sentence about what takes the most space, or "" if that is unknown. A job
+// that is still writing comes first.
+func (c diskCause) mainText() string {
+	switch {
+	case c.isRunning():
+		return c.text()
+	case c.other > 0 && c.partial:
+		return "Files that rc has not measured use " + partOfDisk(c.other, c.size)
+	case c.other > 0:
+		return "Files that rc does not manage use " + partOfDisk(c.other, c.size)
+	case c.unowned > 0:
+		return "Results and environments whose owners are unknown use " + partOfDisk(c.unowned, c.size)
+	case c.use.User != "":
+		return c.text()
+	}
+	return ""
+}
+
+// text returns a sentence about the data of the largest user, who must be known.
+func (c diskCause) text() string {
+	kind, bytes := c.largestKind()
+	amount := partOfDisk(bytes, c.size)
+	switch {
+	case c.job == nil:
+		return fmt.Sprintf("%s's %s use %s", c.use.User, kind, amount)
+	case c.outside:
+		return fmt.Sprintf("%s's job %s uses %s, outside its job directory", c.use.User, c.job.ID(), amount)
+	}
+	return fmt.Sprintf("%s's %s %s uses %s", c.use.User, c.job.Kind, c.job.ID(), amount)
+}
+
+// partOfDisk returns a text such as "564 of 602 MB". size is 0 if it is unknown.
+func partOfDisk(bytes, size int64) string {
+	if size < bytes { // compression and hard links can also cause this
+		return textfmt.Size(bytes)
+	}
+	unit := 1e3
+	for _, name := range []string{"kB", "MB", "GB", "TB"} {
+		// Whole numbers are precise enough if they have three digits.
+		if part, whole := float64(bytes)/unit, float64(size)/unit; part >= 100 && whole < 1000 {
+			return fmt.Sprintf("%.0f of %.0f %s", part, whole, name)
+		}
+		unit *= 1e3
+	}
+	return textfmt.Size(bytes) + " of " + textfmt.Size(size)
+}
+
+// ownerAdvice tells the user with the most data on the disk how to list that data.
+func (c diskCause) ownerAdvice(host string) string {
+	switch kind, _ := c.largestKind(); {
+	case c.job != nil && c.outside:
+		return fmt.Sprintf("%s writes these files outside its job directory. See: rc describe %[1]s", c.job.ID())
+	case c.job != nil:
+		return "Delete what you no longer need. List the files: rc files " + c.job.ID()
+	case kind == wire.HoldsVolumes:
+		return "Delete or move what you no longer need. List your volumes: rc volume list --all"
+	case kind == wire.HoldsResults:
+		return "Delete the results that you no longer need with rc files JOB --delete. List your jobs: rc jobs --mine"
+	}
+	return "The host deletes an environment once no job uses it. See the usage: rc describe " + host
+}
+
+// remedyFor tells the user reader how to get space on a full disk of host. Only a job's owner is
+// shown the commands that delete the job's files.
+func (c diskCause) remedyFor(reader, host string) string {
+	switch j, owner := c.job, c.use.User; {
+	case reader != owner && c.isRunning():
+		return fmt.Sprintf("Ask %s to stop it and free space. An administrator can also stop it: rc kill %s", owner, j.ID())
+	case reader != owner:
+		return "Ask " + owner + " to free space"
+	case j == nil:
+		return c.ownerAdvice(host)
+	case c.outside:
+		return fmt.Sprintf("Stop it with rc kill %s, then delete those files", j.ID())
+	case j.State.Terminal():
+		return fmt.Sprintf("If you no longer need its files, delete them: rc files %s --delete", j.ID())
+	case j.Kind != model.KindJob || !j.HasDirectory():
+		return "To stop it, run: rc kill " + j.ID()
+	}
+	return fmt.Sprintf("To stop it and delete its files, run: rc kill %s; rc wait %[1]s; rc files %[1]s --delete", c.job.ID())
+}

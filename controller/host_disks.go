@@ -1,0 +1,155 @@
+package controller
+
+import (
+	"slices"
+
+	"rcd/model"
+	"rcd/session"
+	"rcd/wire"
+)
+
+// These limits repeat those of package room, for the reports of agents up to 0.9.0.
+const (
+	// ampleSpace is enough free space on a disk of any size.
+	ampleSpace = 200 << 30
+	// A disk is full if less than fullBelow, and less than 1/fullShare of its size, is free.
+	fullBelow = 64 << 20
+	fullShare = 10
+)
+
+// diskState is the part of the cluster state that completes a host's report of its disks.
+type diskState interface {
+	Job(number uint64) *model.Job
+	Inabilities(host string) []model.Inability
+}
+
+// storageOf returns the disks of those of the hosts that are connected to this controller.
+func (c *Controller) storageOf(hosts []string) map[string]*wire.StorageReport {
+	if len(hosts) == 0 {
+		return nil
+	}
+	wanted := map[string]bool{}
+	for _, host := range hosts {
+		wanted[host] = true
+	}
+	view := c.machine.View()
+	reports := map[string]*wire.StorageReport{}
+	for _, h := range c.hub.Contacts() {
+		if !wanted[h.Host] || !h.Attached {
+			continue
+		}
+		if disks := disksOf(h, view); len(disks) > 0 {
+			reports[h.Host] = &wire.StorageReport{Disks: disks}
+		}
+	}
+	return reports
+}
+
+// disksOf combines all that a host reports about its disks: the measurements, the warning from its
+// cleanup, and whether it refuses jobs for lack of space.
+func disksOf(h session.Contact, state diskState) []wire.Disk {
+	disks := reportedDisks(h)
+	if e := h.LowDisk; e != nil && (e.Free < ampleSpace || e.Inodes || e.Stalled) {
+		at := slices.IndexFunc(disks, func(d wire.Disk) bool { return d.ID == e.ID })
+		if at < 0 {
+			at = len(disks)
+			disks = append(disks, wire.Disk{Mount: e.Dir, ID: e.ID, Holds: []string{wire.HoldsResults}, Partial: true})
+		}
+		addCleanup(&disks[at], e, state.Job)
+	}
+	if refusesFiles(state, h.Host) {
+		markFull(disks)
+	}
+	return disks
+}
+
+// reportedDisks returns a copy of a host's measurements, which the caller may modify except for
+// Usage and Holds.
+func reportedDisks(h session.Contact) []wire.Disk {
+	if h.Storage == nil {
+		return nil
+	}
+	disks := slices.Clone(h.Storage.Disks)
+	for i, d := range disks {
+		disks[i].Space, disks[i].Cleanup = correctedSpace(d), nil
+	}
+	return disks
+}
+
+// correctedSpace returns a copy of a disk's space, with the current thresholds applied. Agents up
+// to 0.9.0 call a disk low however much a tenth of it is, and never call it full.
+func correctedSpace(d wire.Disk) *wire.DiskSpace {
+	if d.Space == nil || d.Space.Bytes <= 0 { // in those agents, the size of s3fs overflows
+		return nil
+	}
+	space := *d.Space
+	if space.FreeBytes >= ampleSpace && !space.LowInodes {
+		space.Low = false
+	}
+	onlyVolumes := slices.Equal(d.Holds, []string{wire.HoldsVolumes})
+	mayBeReadOnly := space.FreeBytes == 0 && onlyVolumes && len(d.Usage) == 0
+	if space.Low && !mayBeReadOnly && space.FreeBytes < min(fullBelow, space.Bytes/fullShare) {
+		space.Full = true
+	}
+	return &space
+}
+
+// addCleanup adds the warning from a host's cleanup to its disk. The warning can arrive while the
+// last measurement still shows plenty of free space. That measurement is then marked as incomplete,
+// so that its largest user is not blamed for data written since.
+func addCleanup(d *wire.Disk, e *wire.LowDisk, jobs func(uint64) *model.Job) {
+	if d.Space != nil && !d.Space.Low {
+		d.Space = &wire.DiskSpace{Bytes: d.Space.Bytes, FreeBytes: e.Free, Low: true, LowInodes: e.Inodes}
+		d.Space, d.Partial = correctedSpace(*d), true
+	}
+	withOwner := func(b wire.JobBytes) wire.DiskJob {
+		job := wire.DiskJob{JobID: model.JobID(b.Job), Bytes: b.Bytes}
+		if j := jobs(b.Job); j != nil {
+			job.User = j.Submitter
+		}
+		return job
+	}
+	largestOf := func(set *wire.ProtectedJobs) (largest []wire.DiskJob) {
+		if set == nil {
+			return nil
+		}
+		for _, b := range set.Largest {
+			largest = append(largest, withOwner(b))
+		}
+		return largest
+	}
+	d.Cleanup = &wire.DiskCleanup{FreeBytes: e.Free, ReserveBytes: e.Reserve, Stalled: e.Stalled, Outside: e.Outside}
+	if e.Jobs > 0 {
+		d.Cleanup.AtRisk = &wire.DiskJobs{Jobs: e.Jobs, Bytes: e.AtRisk, Largest: largestOf(e.Endangered)}
+	}
+	if p := e.Protected; p != nil {
+		d.Cleanup.Protected = &wire.DiskJobs{Jobs: p.Jobs, Bytes: p.Bytes, Largest: largestOf(p)}
+	}
+	if e.Largest != nil {
+		d.Cleanup.Largest = new(withOwner(*e.Largest))
+	}
+}
+
+func refusesFiles(state diskState, host string) bool {
+	return slices.ContainsFunc(state.Inabilities(host), func(n model.Inability) bool { return n.Ability == model.AbilityFiles })
+}
+
+func holdsResults(d wire.Disk) bool { return slices.Contains(d.Holds, wire.HoldsResults) }
+
+// markFull marks the disk that makes a host refuse jobs with files. A host does so slightly before
+// it measures the disk as full, and until some more space is free.
+func markFull(disks []wire.Disk) {
+	var fullest *wire.DiskSpace
+	for _, d := range disks {
+		switch {
+		case !holdsResults(d) || !d.IsLow():
+		case d.IsFull():
+			return
+		case fullest == nil || d.Space.FreeBytes < fullest.FreeBytes:
+			fullest = d.Space
+		}
+	}
+	if fullest != nil {
+		fullest.Full = true
+	}
+}
