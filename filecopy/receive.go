@@ -136,7 +136,7 @@ func (r *receiver) run(ctx context.Context) error {
 		r.mu.Unlock()
 	}
 	if r.volume != nil && !r.volume.isRelayed && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
-		err = fmt.Errorf("%w; free disk space on the host and run the command again, or use another disk with --dir", reason(err))
+		err = fmt.Errorf("%w, or use another disk with --dir", needsSpace(reason(err)))
 	}
 	if isRelayed := r.volume != nil && r.volume.isRelayed; isRelayed && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
 		err = needsSpace(reason(err))

@@ -201,6 +201,9 @@ func (r *receiver) checkSyncFits() error {
 }
 
 func needsSpace(err error) error {
+	if errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("%w; delete some of your files on the host or ask an operator to raise the quota, and run the command again", err)
+	}
 	return fmt.Errorf("%w; free disk space on the host and run the command again", err)
 }
 

@@ -16,7 +16,7 @@ var hostErrors = []struct {
 	advice string
 }{
 	{unix.ENOSPC, "free space on the host's disk"},
-	{unix.EDQUOT, "free space on the host's disk, or raise the quota"},
+	{unix.EDQUOT, "delete files of that account on the host, or ask an operator to raise its quota"},
 	{unix.EROFS, "the host's disk is read-only; check the kernel log"},
 	{unix.EIO, "check the host's disk"},
 	{unix.EMFILE, "raise the limit of open files for the agent"},

@@ -121,6 +121,9 @@ func (s Spec) volumeAdvice(failure *samepath.VolumeError) error {
 	case samepath.DirDenied:
 		return fmt.Errorf("account %s is denied access to volume %q on %s; grant that account access to the directory, or ask an operator to set run_as: submitter",
 			s.Site.Account, path, host)
+	case samepath.OverQuota:
+		return fmt.Errorf("account %s has exceeded its disk quota on %s, so volume %q cannot be mounted; delete files there, or ask an operator to raise the quota",
+			s.Site.Account, host, path)
 	case samepath.BadMountPoint:
 		return fmt.Errorf("a volume cannot be mounted at %q on %s; choose another path; for the cause, see: rc logs %s", path, host, model.JobID(s.Job))
 	case samepath.CannotMount:

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"rcd/agent/internal/samepath"
@@ -23,6 +24,18 @@ func TestVolumeAdviceWorksFromTheSubmittersDirectory(t *testing.T) {
 		got := s.volumeAdvice(&samepath.VolumeError{Volume: s.volumes()[0], Problem: problem, Detail: "/private"}).Error()
 		if !strings.Contains(got, want) || strings.Contains(got, "/private") {
 			t.Errorf("got %q, want %q and no host directory", got, want)
+		}
+	}
+}
+
+func TestAVolumeThatAQuotaKeepsFromMountingBlamesNeitherThePathNorTheHost(t *testing.T) {
+	s := Spec{Site: Site{Host: "box", Account: "rc-ann"}}
+	for _, problem := range []samepath.Problem{samepath.BadMountPoint, samepath.DirUnusable} {
+		cause := &os.PathError{Op: "create", Path: "/private", Err: syscall.EDQUOT}
+		failure, _ := errors.AsType[*samepath.VolumeError](samepath.Volume{Path: "out"}.Failure(problem, cause))
+		result := startFailed(t.TempDir(), 0, s.volumeAdvice(failure))
+		if !strings.Contains(result.Reason, "rc-ann has exceeded its disk quota on box") || result.Origin != model.OriginJob {
+			t.Errorf("problem %d: %+v", problem, result.Outcome)
 		}
 	}
 }

@@ -52,6 +52,7 @@ func (j *job) build(dir string, base *built) (*built, error) {
 	}
 	if err != nil {
 		_ = os.RemoveAll(dir) // first, because the disk may be full; the agent removes the rest
+		j.explainNoSpace(err, output.data)
 		j.recordFailure(err, output.data)
 		return nil, err
 	}

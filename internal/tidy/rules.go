@@ -23,7 +23,7 @@ var layers = map[string]int{
 	"cmd/rc/internal/human": 2, "cmd/rc/internal/volumestate": 2, "internal/mux": 2, "internal/dial": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2, "agent/internal/peruser": 2,
 	"api/internal/catalog": 2, "internal/gpumodel": 1,
 	"cmd/rc/internal/cp": 8, "cmd/rc/internal/volumeentry": 6, "cmd/rc/internal/realpath": 0,
-	"internal/packagelist": 0, "cmd/rc/internal/localpath": 0, "cmd/rc/internal/venv": 1, "cmd/rc/internal/python": 3,
+	"internal/nospace": 0, "internal/packagelist": 0, "cmd/rc/internal/localpath": 0, "cmd/rc/internal/venv": 1, "cmd/rc/internal/python": 3,
 	"cmd/rc/internal/localchanges": 3, "internal/manifest": 1,
 	"model": 1, "model/selector": 1, "internal/compress": 1,
 	"internal/ages": 2, "internal/codec": 0, "internal/clock": 1, "internal/durable": 0, "internal/volumedir": 1, "internal/ident": 1, "internal/nearest": 1,

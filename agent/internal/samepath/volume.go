@@ -45,6 +45,7 @@ const (
 	DirDenied
 	BadMountPoint
 	CannotMount
+	OverQuota // the account cannot create the mount point or the job's subdirectory
 )
 
 // VolumeError means that a volume could not be mounted, so the job must not start. It wraps no error
@@ -59,6 +60,9 @@ func (e *VolumeError) Error() string { return fmt.Sprintf("volume %q: %s", e.Vol
 
 // Failure returns a *VolumeError for the volume.
 func (v Volume) Failure(problem Problem, cause error) error {
+	if errors.Is(cause, unix.EDQUOT) {
+		problem = OverQuota
+	}
 	return &VolumeError{Volume: v, Problem: problem, Detail: strings.ToValidUTF8(cause.Error(), "?")}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/python"
+	"rcd/internal/nospace"
 	"rcd/internal/script"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -251,7 +252,24 @@ func (a packageAdvisor) pathTo(name string) string {
 	return textfmt.ShellWord(filepath.ToSlash(relative))
 }
 
+// spaceAdvice returns the advice for an environment that did not fit on its host, or "".
+func (a packageAdvisor) spaceAdvice(output string) string {
+	host := a.job.Host()
+	switch nospace.In(output) {
+	case nospace.Quota:
+		return "the environment exceeds your disk quota on " + host + ". " +
+			textfmt.Steps("Delete files there, or ask an operator to raise the quota", "List your volumes: rc volume list")
+	case nospace.Disk:
+		return "the environment does not fit on " + host + "'s disk. " +
+			textfmt.Steps("Free some space, or use another host", "See what uses the disk: rc describe "+host)
+	}
+	return ""
+}
+
 func (a packageAdvisor) afterFailedSetup(output, module string) string {
+	if advice := a.spaceAdvice(output); advice != "" { // it also causes the errors below
+		return advice
+	}
 	if advice := a.localPathAdvice(output); advice != "" {
 		return advice
 	}

@@ -227,11 +227,19 @@ func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 // ErrFull indicates that the destination is out of disk space or over its quota.
 var ErrFull = errors.New("the disk is full")
 
+// quotaError is ErrFull for a disk that still has room for other users.
+type quotaError struct{}
+
+func (quotaError) Error() string { return "your disk quota is exceeded" }
+func (quotaError) Unwrap() error { return ErrFull }
+
 // cannotWrite rewrites a disk space or permission error to show the destination instead of the
 // staging file, and suggests a next step. It returns other errors, and nil, unchanged.
 func (f *Fetcher) cannotWrite(local string, err error) error {
 	switch cause, _ := errors.AsType[syscall.Errno](err); cause {
-	case syscall.ENOSPC, syscall.EDQUOT:
+	case syscall.EDQUOT:
+		return fmt.Errorf("cannot write to %q: %w; free some space, or name only the paths that you need", local, quotaError{})
+	case syscall.ENOSPC:
 		return fmt.Errorf("cannot write to %q: %w; free some space, or name only the paths that you need", local, ErrFull)
 	case syscall.EROFS, syscall.EACCES:
 		return fmt.Errorf("cannot write to %q: %v; to put the files elsewhere, use rc cp %s:PATH NEW_DIR", local, cause, f.id)

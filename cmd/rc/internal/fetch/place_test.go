@@ -200,6 +200,13 @@ func TestALargeSentFileIsComparedWithoutADownload(t *testing.T) {
 	}
 }
 
+func TestAnExceededQuotaIsNotCalledAFullDisk(t *testing.T) {
+	err := new(Fetcher).cannotWrite("/project", &fs.PathError{Op: "write", Path: "x", Err: syscall.EDQUOT})
+	if !errors.Is(err, ErrFull) || !strings.Contains(err.Error(), "quota") {
+		t.Errorf("got %q, want an ErrFull that names the quota", err)
+	}
+}
+
 func TestAnErrorOfTheDiskNamesTheDestinationAndNotTheStage(t *testing.T) {
 	f := &Fetcher{id: "j-1"}
 	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EROFS} {

@@ -52,7 +52,7 @@ func Run(ctx context.Context, config Config) (err error) {
 	}
 	dir, temporary := config.DataDir, false
 	if dir == "" {
-		dir, err = os.MkdirTemp("", "rcd-dev-")
+		dir, err = makeTemporary(temporaryParents(), suitsEnvironments)
 		temporary = true
 	} else if dir, err = filepath.Abs(dir); err == nil {
 		err = os.MkdirAll(dir, 0o700)
@@ -87,7 +87,7 @@ func Run(ctx context.Context, config Config) (err error) {
 	defer func() {
 		stopErr := stopAll(processes)
 		if temporary && !config.JSON && err == nil && stopErr == nil { // after an error, keep the logs
-			stopErr = os.RemoveAll(dir)
+			stopErr = removeTemporary(dir)
 		}
 		err = errors.Join(err, stopErr)
 	}()

@@ -1,0 +1,42 @@
+package setupenv
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"rcd/internal/nospace"
+	"rcd/internal/room"
+	"rcd/internal/textfmt"
+)
+
+// spaceTailBytes is how much of the end of a failed build is searched for a full disk.
+const spaceTailBytes = 8 << 10
+
+// explainNoSpace names the disks of a build that failed for lack of space, because installers rarely
+// do. Call it after removing the build: the job's log may have lost the installer's error to the
+// same full disk.
+func (j *job) explainNoSpace(err error, output []byte) {
+	dir := filepath.Dir(j.Store)
+	switch nospace.In(string(output[max(len(output)-spaceTailBytes, 0):]) + "\n" + err.Error()) {
+	case nospace.Quota:
+		j.say("disk quota exceeded while building the environment in %s", dir)
+	case nospace.Disk:
+		j.say("no space left on device while building the environment in %s", describeDisks(dir, os.TempDir()))
+	}
+}
+
+// describeDisks returns dir with its free space. It adds temp, where pip unpacks its downloads, if
+// that is on another disk with less space.
+func describeDisks(dir, temp string) string {
+	disk, err := room.Stat(dir)
+	if err != nil || !disk.HasSize() {
+		return dir
+	}
+	text := fmt.Sprintf("%s (%s free without it)", dir, textfmt.Size(disk.Free.Bytes))
+	other, err := room.Stat(temp)
+	if err == nil && other.Device != disk.Device && other.Free.Bytes < disk.Free.Bytes {
+		text += fmt.Sprintf(", with temporary files in %s (%s free)", temp, textfmt.Size(other.Free.Bytes))
+	}
+	return text
+}
