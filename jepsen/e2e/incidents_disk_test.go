@@ -54,7 +54,7 @@ func (s *site) checkFullDisk(host *Proc, file string) error {
 	if len(status.OwnProblems()) != 1 || !refuses {
 		return fmt.Errorf("want one problem for people, and host_unable for programs: %+v", status.Problems)
 	}
-	text := oneLine(s.observe("rc status; rc describe node2").output)
+	text := oneLine(s.observe("rc status").output + "\n" + s.observe("rc describe node2").output)
 	alarm, details := usedInStatus.FindStringSubmatch(text), freeInDescribe.FindStringSubmatch(text)
 	if alarm == nil || details == nil {
 		return fmt.Errorf("no sizes in: %s", text)
