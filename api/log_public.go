@@ -101,7 +101,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[model.MissingPaths](): "First More",
 	reflect.TypeFor[model.Outcome](): `JobRef End ExitCode Reason Origin OutputLength OutputDigest OutputKnown OutputGap Signal Background
 		Faults ProgramMissing CwdMissing Refusal InputRead GPU Used Directory UsedImage Warned Prepared WasReady
-		FetchFault Shutdown UnreadyMS SetupFailed`,
+		FetchFault Shutdown UnreadyMS SetupFailed DiskFull`,
 	reflect.TypeFor[model.PassedCheck]():   "Device Check",
 	reflect.TypeFor[model.Prepared]():      "Reused Lost Replaced Missing",
 	reflect.TypeFor[model.Proof]():         "Isolated SurvivorsChecked SurvivorsFound Detail",

@@ -28,10 +28,18 @@ func TestWhichEndsMakeADeviceSuspect(t *testing.T) {
 		inside bool
 		counts bool
 	}{
-		"failure":                                           {end: exit, counts: true},
-		"start failed by the device":                        {end: startFailed(model.OriginDevice), counts: true},
-		"start failed by the host":                          {end: startFailed(model.OriginHost), counts: true},
-		"start failed by the job":                           {end: startFailed(model.OriginJob)},
+		"failure":                    {end: exit, counts: true},
+		"start failed by the device": {end: startFailed(model.OriginDevice), counts: true},
+		"start failed by the host":   {end: startFailed(model.OriginHost), counts: true},
+		"start failed by the job":    {end: startFailed(model.OriginJob)},
+		"failure on a full disk": {end: func(l *log, j *model.Job) {
+			f := exited(j, "i1", 1)
+			f.DiskFull = true
+			if l.m.View().FeatureLevel() < featureLevel {
+				l.raiseTo(featureLevel)
+			}
+			l.ok(f)
+		}},
 		"failure inside a hold":                             {end: exit, inside: true},
 		"start failed of a job inside":                      {end: startFailed(model.OriginHost), inside: true},
 		"failure after 30 s whose start was never reported": {end: func(l *log, j *model.Job) { l.advanceMS(quickFailureMS); exit(l, j) }},

@@ -223,6 +223,8 @@ type Outcome struct {
 	// SetupFailed is set with EndExited if the build of JobSpec.Setup has failed, so that the program has never
 	// started. ExitCode is that of the build. Reason has only details, because Job.EndText names the set-up.
 	SetupFailed bool `cbor:"832,keyasint,omitempty"`
+	// DiskFull: the program failed while a disk that it writes to was full. Reason says which one.
+	DiskFull bool `cbor:"1370,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -99,6 +99,7 @@ var fieldLevels = map[string]uint32{
 	"ResultSizes.Files": 5, "ResultSizes.Bytes": 5, "ResultSizes.RestFiles": 5, "ResultSizes.RestBytes": 5,
 	"JobSpec.Merge": 6, "JobSpec.Setup": 6, "JobSpec.Rebuild": 6, "Outcome.SetupFailed": 6,
 	"Prepared.Missing": 6, "MissingPaths.First": 6, "MissingPaths.More": 6, "MissingPath.Index": 6, "MissingPath.Nearest": 6,
+	"Outcome.DiskFull": 10,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

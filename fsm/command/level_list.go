@@ -75,4 +75,6 @@ const (
 
 	// LevelProblemTitles adds the Title and Hosts of a model.Problem.
 	LevelProblemTitles = 10
+	// levelDiskFull adds Outcome.DiskFull. Such a failure makes no device suspect.
+	levelDiskFull = 10
 )
