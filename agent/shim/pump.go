@@ -20,16 +20,22 @@ import (
 // pumpChunk is the maximum size of one read: the default size of a pipe.
 const pumpChunk = 64 << 10
 
+// backlogRetryMS is how often the pump retries waiting output while the job prints nothing.
+const backlogRetryMS = 1000
+
 // pump reads the job's output and writes it to the spool. It is a single goroutine, so that the
 // output has a defined order.
 type pump struct {
 	writer  *spool.Writer
+	backlog *spool.Backlog // for output that may be dropped
 	board   *board
 	readers *readers // nil if the job does not wait for readers; then its output may be dropped
 	lost    func() bool
 	log     *slog.Logger
 
-	failing bool // the last write to the spool failed
+	failing bool      // the last write to the spool failed
+	fullAt  time.Time // when a write last found the disk full
+	midLine bool      // the stored output does not end with a newline
 
 	began time.Time
 	last  atomic.Int64 // time of the last output, or of the end of the last pause, since began
@@ -51,7 +57,7 @@ type pump struct {
 
 // newPump returns the pump of a job that does not wait for readers.
 func newPump(writer *spool.Writer, b *board, log *slog.Logger) (*pump, error) {
-	p := &pump{writer: writer, board: b, log: log, done: make(chan struct{})}
+	p := &pump{writer: writer, backlog: spool.NewBacklog(writer), board: b, log: log, done: make(chan struct{})}
 	if err := unix.Pipe2(p.stop[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		return nil, fmt.Errorf("make pipe: %w", err)
 	}
@@ -110,6 +116,9 @@ func (p *pump) run() {
 	var left [2]int    // how much each pipe can contain that was written before
 	for p.pipes[0] >= 0 || p.pipes[1] >= 0 {
 		wait, fds := -1, []unix.PollFd{{Fd: int32(p.pipes[0]), Events: unix.POLLIN}, {Fd: int32(p.pipes[1]), Events: unix.POLLIN}}
+		if p.backlog.Waiting() {
+			wait = backlogRetryMS
+		}
 		if !finishing {
 			fds = append(fds, unix.PollFd{Fd: int32(p.stop[0]), Events: unix.POLLIN})
 		} else {
@@ -130,6 +139,11 @@ func (p *pump) run() {
 		}
 		if finishing && ready == 0 {
 			break
+		}
+		if ready == 0 {
+			p.note(p.backlog.Flush())
+			p.board.grow(p.writer.Length())
+			continue
 		}
 		sizes := p.copyReady(fds[0].Revents != 0, fds[1].Revents != 0, room)
 		for i := range p.pipes {
@@ -164,8 +178,17 @@ func (p *pump) end(i int) {
 func (p *pump) append(i int, b []byte) {
 	if len(b) > 0 {
 		p.masks[i].Apply(b)
-		p.note(p.writer.Append(spool.Stream(i+1), b))
+		p.note(p.backlog.Append(spool.Stream(i+1), b))
+		p.midLine = b[len(b)-1] != '\n'
 	}
+}
+
+// appendLine adds a line of the shim's own to stderr, after finish.
+func (p *pump) appendLine(line string) {
+	if p.midLine {
+		line = "\n" + line
+	}
+	p.append(1, []byte(line+"\n"))
 }
 
 // capacity returns how much output the kernel stores for a pipe or terminal at most, in bytes.
@@ -283,6 +306,9 @@ func (p *pump) store(stream spool.Stream, b []byte) {
 // note logs when the spool starts to reject writes and when it accepts them again. A full disk
 // rejects thousands of writes.
 func (p *pump) note(err error) {
+	if errors.Is(err, unix.ENOSPC) {
+		p.fullAt = time.Now()
+	}
 	if failing := err != nil; failing != p.failing {
 		p.failing = failing
 		p.log.Warn("writing output to the spool", "failing", failing, "offset", p.writer.Length(), "err", err)

@@ -19,9 +19,12 @@ import (
 // roomSuffix is appended to the name of a record.
 const roomSuffix = ".room"
 
+// tailName names the space for the last output of a job.
+const tailName = "tail"
+
 // rooms are the files that are written at the end, with their reserved size in bytes. A larger
 // result, with many survivors, needs free space.
-var rooms = map[string]int64{resultName: 16 << 10, outputName: 4 << 10}
+var rooms = map[string]int64{resultName: 16 << 10, outputName: 4 << 10, tailName: spool.ReservedSize}
 
 // reserveSpace reserves the space for the files that are written at the end.
 func reserveSpace(dir string) error {
@@ -76,15 +79,17 @@ func releaseSpace(dir string) {
 	}
 }
 
-// closeOutput closes the spool. On a full disk the spool cannot write its record of dropped output.
-// It does not overwrite files, so the space reserved for it is released first, and another program
-// could use it up.
+// closeOutput closes the spool. On a full disk, its record of dropped output uses the reserved space.
 func closeOutput(dir string, w *spool.Writer) error {
 	err := w.Close()
-	if isFull(err) && os.Remove(filepath.Join(dir, outputName+roomSuffix)) == nil {
-		err = w.Close()
+	if !isFull(err) {
+		return err
 	}
-	return err
+	reserved := filepath.Join(dir, outputName+roomSuffix)
+	if w.RecordGapsIn(reserved) != nil {
+		_ = os.Remove(reserved) // a file system that cannot overwrite it may accept a new file
+	}
+	return w.Close()
 }
 
 func isFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }

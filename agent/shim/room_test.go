@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
@@ -28,12 +29,14 @@ func smallDisk(t *testing.T) string {
 	return dir
 }
 
+const fullDiskLine = "\nrc: " + spool.CauseFull + "\n"
+
 // The job must end without space being freed.
 func TestAJobThatFillsTheDiskEnds(t *testing.T) {
 	t.Run("with its output", func(t *testing.T) {
 		cfg := job(t, "head -c 3000000 /dev/zero; exit 7")
 		cfg.Dir = filepath.Join(smallDisk(t), "job")
-		if r := await(t, start(t, cfg)); r.End != model.EndExited || r.ExitCode == nil || *r.ExitCode != 7 || r.OutputLength != 3000000 {
+		if r := await(t, start(t, cfg)); r.End != model.EndExited || r.ExitCode == nil || *r.ExitCode != 7 || !r.DiskFull || r.OutputLength != 3000000+uint64(len(fullDiskLine)) {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -76,7 +79,7 @@ func TestOutputThatAFullDiskRefusedIsOnRecord(t *testing.T) {
 	cfg := job(t, "cat /dev/zero >"+filepath.Join(disk, "filling")+" 2>/dev/null; head -c 3000000 /dev/zero; exit 7")
 	cfg.Dir = filepath.Join(disk, "job")
 	h := start(t, cfg)
-	if r := await(t, h); r.ExitCode == nil || *r.ExitCode != 7 || r.OutputLength != 3000000 {
+	if r := await(t, h); r.ExitCode == nil || *r.ExitCode != 7 || !r.DiskFull || r.OutputLength != 3000000+uint64(len(fullDiskLine)) {
 		t.Errorf("%+v", r)
 	}
 	out, err := h.OpenOutput(0)
@@ -84,8 +87,18 @@ func TestOutputThatAFullDiskRefusedIsOnRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = out.Close() }()
-	if rec, err := out.Next(); err != nil || rec.Gap == nil || rec.Gap.To != 3000000 || rec.Gap.Cause == spool.CauseLost {
+	if rec, err := out.Next(); err != nil || rec.Gap == nil || rec.Gap.To < 3000000-spool.ReservedSize || rec.Gap.Cause != spool.CauseFull {
 		t.Errorf("%+v, %v", rec, err)
+	}
+	var tail []byte
+	for rec, err := out.Next(); err == nil; rec, err = out.Next() {
+		if rec.Gap != nil {
+			t.Errorf("a second gap: %+v", rec.Gap)
+		}
+		tail = append(tail, rec.Data...)
+	}
+	if !bytes.HasSuffix(tail, []byte("\x00"+fullDiskLine)) {
+		t.Errorf("the last %d bytes lack the end of the output", len(tail))
 	}
 }
 

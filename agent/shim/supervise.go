@@ -194,6 +194,10 @@ func (s *supervisor) supervise(started func()) Result {
 	result := s.watch(job.id, p, started)
 	job.hangUp()
 	p.finish()
+	s.explainFullDisk(&result, p)
+	if err := p.backlog.Finish(filepath.Join(s.dir, tailName+roomSuffix)); err != nil {
+		s.log.Error("failed to store the last output", "err", err)
+	}
 	finishMount(writer)
 	s.adviseOnContainer(writer, result)
 	s.writeLastLine(result)

@@ -88,8 +88,8 @@ func TestFullDiskCausesGapAndNoWrongData(t *testing.T) {
 			t.Fatalf("%d failures, %d gaps seen: no failures were tested", failures, len(seen))
 		}
 		for _, g := range seen {
-			if g.Cause != CauseWrite {
-				t.Errorf("gap %+v, want cause %q", g, CauseWrite)
+			if g.Cause != CauseFull {
+				t.Errorf("gap %+v, want cause %q", g, CauseFull)
 			}
 		}
 		disk.full = false
@@ -109,7 +109,7 @@ func TestFullDiskCausesGapAndNoWrongData(t *testing.T) {
 			t.Fatalf("gaps %v, error %v", gaps, err)
 		}
 		for _, g := range gaps {
-			if g.Cause != CauseWrite && g.Cause != CauseBound {
+			if g.Cause != CauseFull && g.Cause != CauseBound {
 				t.Errorf("gap %+v with the wrong cause", g)
 			}
 		}

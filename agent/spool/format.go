@@ -32,6 +32,8 @@ type Gap struct {
 const (
 	CauseBound   = "spool bound"
 	CauseWrite   = "spool write failed"
+	CauseFull    = "the host's disk was full"
+	CauseQuota   = "the host's disk quota for logs was exceeded"
 	CauseLost    = "lost with its writer"
 	CauseCorrupt = "spool corrupt"
 )

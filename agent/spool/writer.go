@@ -52,6 +52,7 @@ type Writer struct {
 	gaps      []Gap
 	gapsStale bool      // the file of gaps is not up to date
 	failedAt  time.Time // zero: the disk works
+	failure   error     // of the last failed write
 }
 
 // openSegment is the segment that is being written.
@@ -119,10 +120,22 @@ func newWriter(dir string, bound int64) (*Writer, error) {
 func (w *Writer) Append(stream Stream, p []byte) error {
 	stored, err := w.Offer(stream, p)
 	if rest := p[stored:]; len(rest) > 0 {
-		w.miss(w.length, w.length+int64(len(rest)), CauseWrite)
-		w.count(rest)
+		w.drop(rest)
 	}
 	return err
+}
+
+// drop adds p to the output as a Gap, with the cause of the last failed write.
+func (w *Writer) drop(p []byte) {
+	cause := CauseWrite
+	switch {
+	case errors.Is(w.failure, unix.ENOSPC):
+		cause = CauseFull
+	case errors.Is(w.failure, unix.EDQUOT):
+		cause = CauseQuota
+	}
+	w.miss(w.length, w.length+int64(len(p)), cause)
+	w.count(p)
 }
 
 // Offer appends as much of p as the disk can store, and returns that number of bytes. The rest has
@@ -173,7 +186,7 @@ func (w *Writer) count(p []byte) {
 func (w *Writer) store(ms int64, stream Stream, p []byte) error {
 	if !w.failedAt.IsZero() {
 		if time.Since(w.failedAt) < retryPause {
-			return fmt.Errorf("append to spool %q: waiting for the disk", w.dir)
+			return fmt.Errorf("append to spool %q: waiting for the disk: %w", w.dir, w.failure)
 		}
 		w.failedAt = time.Time{}
 	}
@@ -188,21 +201,21 @@ func (w *Writer) store(ms int64, stream Stream, p []byte) error {
 			_ = w.writeGaps()
 		}
 		if err := w.openSegment(ms); err != nil {
-			w.failedAt = time.Now()
+			w.failedAt, w.failure = time.Now(), err
 			return err
 		}
 	}
 	if w.current.file == nil {
 		file, err := w.disk.reopen(w.current.name)
 		if err != nil {
-			w.failedAt = time.Now()
+			w.failedAt, w.failure = time.Now(), err
 			return fmt.Errorf("append to spool: %w", err)
 		}
 		w.current.file = file
 	}
 	w.buf = appendRecord(w.buf[:0], w.length, ms-w.current.base, stream, p)
 	if _, err := w.current.file.Write(w.buf); err != nil {
-		w.failedAt = time.Now()
+		w.failedAt, w.failure = time.Now(), err
 		w.cutSegment()
 		return fmt.Errorf("append to spool: %w", err)
 	}
@@ -226,16 +239,12 @@ func (w *Writer) openSegment(ms int64) error {
 	if w.length > 0 && w.segment == maxSegment && w.kept.floor == math.MaxInt64 && w.disk.spare(w.dir) < maxSegment {
 		return fmt.Errorf("append to spool: the disk of %q is nearly full: %w", w.dir, unix.ENOSPC)
 	}
-	var state []byte // without it, the digest is not known after a crash
-	if known, ok := w.digest.(encoding.BinaryMarshaler); ok {
-		state, _ = known.MarshalBinary()
-	}
 	name := filepath.Join(w.dir, segmentName(w.length))
 	file, err := w.disk.create(name + tempSuffix)
 	if err != nil {
 		return fmt.Errorf("append to spool: %w", err)
 	}
-	if _, err = file.Write(encodeSegmentHeader(w.length, ms, state)); err == nil {
+	if _, err = file.Write(encodeSegmentHeader(w.length, ms, w.digestState())); err == nil {
 		err = os.Rename(name+tempSuffix, name)
 	}
 	if err != nil {
@@ -246,6 +255,14 @@ func (w *Writer) openSegment(ms int64) error {
 	w.current = &openSegment{file: file, name: name, start: w.length, base: ms, size: segmentHeaderSize}
 	w.dropOldest(w.kept.begin(w.length, segmentHeaderSize, w.segment))
 	return nil
+}
+
+// digestState returns the state for a segment header, without which the digest is not known after a crash.
+func (w *Writer) digestState() (state []byte) {
+	if known, ok := w.digest.(encoding.BinaryMarshaler); ok {
+		state, _ = known.MarshalBinary()
+	}
+	return state
 }
 
 // dropOldest removes segments beyond the limit. It records the gap first, so that no reader finds
