@@ -40,6 +40,7 @@ func (a *agent) releaseBallast(j *job, start *wire.StartJob) {
 		for n := range ballastFiles {
 			_ = os.Remove(a.ballastFile(n))
 		}
+		a.janitor.RemoveOldCopies(a.ctx) // their records would use up the freed space
 		return nil
 	})
 }

@@ -104,7 +104,11 @@ func (r *reserve) keep() error {
 		return nil
 	}
 	wanted := min(logRoom, disk.Size.Bytes/logRoomShare)
-	if r.end < used+wanted {
+	switch {
+	case r.end >= used+wanted:
+	case leavesLastBytes(disk.Free.Bytes, r.end-used, wanted):
+		err = syscall.ENOSPC
+	default:
 		err = r.extend(file, used+wanted+logRoomStep)
 	}
 	left := r.end - used
@@ -119,6 +123,13 @@ func (r *reserve) keep() error {
 		return &os.PathError{Op: "allocate", Path: r.path, Err: err}
 	}
 	return nil
+}
+
+// leavesLastBytes reports whether a top-up must wait, although only left of the wanted bytes are
+// preallocated. An agent on the same disk frees a little space to run rc volume clear, which would
+// fail if the next write to the log took that space. With no free space, root may still allocate.
+func leavesLastBytes(free, left, wanted int64) bool {
+	return free > 0 && free < 2*lowDiskBytes && left >= wanted/2
 }
 
 // extend allocates the file's blocks up to offset end, including any holes.

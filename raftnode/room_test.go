@@ -74,3 +74,19 @@ func TestTheDiskReserveIsCheckedRarelyButGrowsWithTheLog(t *testing.T) {
 		}
 	})
 }
+
+func TestTheReserveLeavesAnAgentsBallastUntilItIsHalfUsed(t *testing.T) {
+	for _, c := range []struct {
+		free, left int64
+		want       bool
+	}{
+		{1 << 20, logRoom - 1, true},
+		{1 << 20, logRoom/2 - 1, false},
+		{100 << 20, logRoom - 1, false},
+		{0, logRoom - 1, false},
+	} {
+		if got := leavesLastBytes(c.free, c.left, logRoom); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

@@ -304,6 +304,21 @@ func (g *Janitor) RemoveLargeCopies(ctx context.Context) {
 	g.removeAll(ctx, large)
 }
 
+// RemoveOldCopies deletes the records of all but the newest copies, unless a client reads them. It is
+// for a full disk, on which each further copy needs the space of an earlier one.
+func (g *Janitor) RemoveOldCopies(ctx context.Context) {
+	const keep = 4 // their clients may not have read them yet
+	var old []model.JobRef
+	g.mu.Lock()
+	for _, r := range g.copies[:max(len(g.copies)-keep, 0)] {
+		if g.held[r.JobRef] == 0 {
+			old = append(old, r.JobRef)
+		}
+	}
+	g.mu.Unlock()
+	g.removeAll(ctx, old)
+}
+
 // excess returns the other records to delete, oldest first. Copies do not count.
 func (g *Janitor) excess() []model.JobRef {
 	g.mu.Lock()
