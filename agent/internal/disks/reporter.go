@@ -49,6 +49,8 @@ type Place struct {
 	User  *proc.User // nil for the agent's own user
 	Dir   string     // absolute
 	Holds []string   // see wire.Disk
+	// Submitter is the user whose job last wrote to a watched directory.
+	Submitter string
 }
 
 // place is a Place with its last measurement.
@@ -106,6 +108,20 @@ func (r *Reporter) Watch(p Place) {
 	if len(keys) > maxWatched {
 		delete(r.places, slices.MinFunc(keys, func(a, b string) int { return r.places[a].expires.Compare(r.places[b].expires) }))
 	}
+}
+
+// Writers returns the Submitter of each watched directory that is on a disk, or may be because it has
+// not been measured yet. It does not block.
+func (r *Reporter) Writers(device uint64) (users []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.places {
+		onDisk := p.disk != nil && p.disk.Device == device
+		if p.Submitter != "" && (onDisk || p.next.IsZero()) {
+			users = append(users, p.Submitter)
+		}
+	}
+	return users
 }
 
 // Refresh requests a survey soon, because the usage may have changed. It does not block.

@@ -29,6 +29,8 @@ const (
 	sizesWithin = 500 * time.Millisecond
 	// maxCalls limits the concurrent listings of one account, and separately its walks.
 	maxCalls = 4
+	// maxListed limits the volumes of one account. The extra one shows that a listing is incomplete.
+	maxListed = wire.MaxHostVolumes + 1
 )
 
 // Home is the home directory of an account.
@@ -144,7 +146,7 @@ type listing struct {
 func (inv *Inventory) list(ctx context.Context, account Account, userDir string) listing {
 	l, err := call(ctx, inv, account, func(home Home) (l listing, err error) {
 		l.home, l.disks, l.devices = home, map[string]wire.VolumeDisk{}, map[string]uint64{}
-		l.found, err = volumedir.Owner{Home: home.Dir}.List(userDir, wire.MaxHostVolumes+1)
+		l.found, err = volumedir.Owner{Home: home.Dir}.List(userDir, maxListed)
 		for _, f := range l.found {
 			v := wire.StoredVolume{
 				Dir: f.Dir, VolumeDir: f.Volume, State: stateWord(home, f.Stored), Owner: account.userOf(f.Stored), Project: f.Project(),

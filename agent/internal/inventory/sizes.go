@@ -27,6 +27,11 @@ type measurement struct {
 // measure starts a walk, unless one is running or the last is still valid.
 // It returns the cache entry and, while a walk is running, a channel that is closed when it ends.
 func (inv *Inventory) measure(account string, home Home, f volumedir.Found) (*measurement, <-chan struct{}) {
+	return inv.measureAgain(account, home, f, 0)
+}
+
+// measureAgain is like measure, but repeats a walk that took less than quick without a pause.
+func (inv *Inventory) measureAgain(account string, home Home, f volumedir.Found, quick time.Duration) (*measurement, <-chan struct{}) {
 	state := inv.stateOf(account)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
@@ -35,7 +40,7 @@ func (inv *Inventory) measure(account string, home Home, f volumedir.Found) (*me
 		m = &measurement{of: f}
 		state.sizes[f.Dir] = m
 	}
-	if m.done != nil || time.Since(m.at) < pauseFactor*m.took {
+	if m.done != nil || (m.took >= quick && time.Since(m.at) < pauseFactor*m.took) {
 		return m, m.done
 	}
 	m.done = make(chan struct{})
@@ -51,7 +56,8 @@ func (inv *Inventory) measure(account string, home Home, f volumedir.Found) (*me
 		inv.mu.Lock()
 		defer inv.mu.Unlock()
 		if err == nil {
-			m.size, m.at, m.took = size, time.Now(), time.Since(began)
+			m.size, m.at = size, time.Now()
+			m.took = m.at.Sub(began)
 		}
 		close(m.done)
 		m.done = nil

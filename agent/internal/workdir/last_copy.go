@@ -44,8 +44,8 @@ func (c Claim) covers(e entry) bool {
 }
 
 // mayTake reports whether claim c currently permits evicting the last copy e.
-func (r *relief) mayTake(e entry, c Claim) bool {
-	return !r.uninformed && r.informed() && !r.isStalled() && c.covers(e)
+func (r *relief) mayTake(ctx context.Context, e entry, c Claim) bool {
+	return !r.uninformed && r.informed() && !r.isStalled() && c.covers(e) && !r.isSpared(ctx, e)
 }
 
 // freeLastCopies evicts last copies, but only if doing so can raise free space to goal.
@@ -79,7 +79,7 @@ func (r *relief) evictVictims(ctx context.Context, goal room.Space, c Claim) (de
 		why = causeFull
 	}
 	for _, v := range r.victims(ctx, goal, c) {
-		due := func() bool { return ctx.Err() == nil && r.short(goal) && r.mayTake(v.entry, c) }
+		due := func() bool { return ctx.Err() == nil && r.short(goal) && r.mayTake(ctx, v.entry, c) }
 		if u := r.measure(ctx, v.entry); due() && u.unconfirmed.IsZero() {
 			err := r.confirm(ctx, v.entry) // notify the controllers, which may store some of the results
 			if errors.Is(err, ErrNotStored) && u.stored && u.results.Files > 0 {
@@ -87,6 +87,7 @@ func (r *relief) evictVictims(ctx context.Context, goal room.Space, c Claim) (de
 				return true
 			}
 		}
+		r.volumes = nil // a volume may have grown since the selection
 		if due() {
 			r.removeAndMeasure(v, why, r.lack(goal))
 		}
@@ -101,7 +102,7 @@ func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim
 	}
 	var all, likelyStored []victim
 	for _, e := range r.finished {
-		if !r.mayTake(e, c) {
+		if !r.mayTake(ctx, e, c) {
 			continue
 		}
 		u := r.measure(ctx, e)

@@ -43,6 +43,9 @@ type relief struct {
 	uninformed bool
 	// reached is set whenever short finds enough free space; see freeReplaceable.
 	reached bool
+	// recent and volumes are set by isSpared when it first needs them.
+	recent  map[string]recentResults
+	volumes *VolumeSpace
 }
 
 func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
@@ -109,7 +112,7 @@ func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room
 		switch {
 		case sum.Covers(lack):
 			return true
-		case i < len(settling), r.mayTake(e, c):
+		case i < len(settling), r.mayTake(ctx, e, c):
 			sum = sum.Plus(r.measure(ctx, e).total)
 		default:
 			sum = sum.Plus(r.reclaimable(ctx, e))
@@ -140,6 +143,7 @@ func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Dur
 
 // freeReclaimable evicts replaceable files of finished jobs until goal is reached.
 func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
+	r.recent = nil // uploaded or fetched results may prove to be last copies
 	r.freeFetched(ctx, goal)
 	r.each(ctx, goal, func(e entry) (removed bool) {
 		u := r.measure(ctx, e)
@@ -317,6 +321,7 @@ func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 		case isProtected(e):
 			o := readOrigin(e.path)
 			protected[o.runIn(e.path).Job] += results.Bytes
+		case r.isSpared(ctx, e): // not at risk
 		default:
 			low.AtRisk, low.Jobs = low.AtRisk+results.Bytes, low.Jobs+1
 			o := readOrigin(e.path)
