@@ -29,7 +29,7 @@ func TestASuspectDeviceShowsWhy(t *testing.T) {
 	if err := describe.PrintDevice(&about, &wire.Describe{DeviceView: wire.DeviceView{Device: device, Suspect: "3 jobs failed"}}, time.Now(), false); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(list.String(), "free (may be faulty: 3 jobs failed)") || !strings.Contains(about.String(), "may be faulty: 3 jobs failed") {
+	if !strings.Contains(list.String(), "free (may be faulty, or the programs may be: 3 jobs failed)") || !strings.Contains(about.String(), "may be faulty: 3 jobs failed") {
 		t.Errorf("%s\n%s", &list, &about)
 	}
 }

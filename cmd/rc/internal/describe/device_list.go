@@ -158,7 +158,7 @@ func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
 		notes = append(notes, "reserved for "+d.ReservedFor)
 	}
 	if d.Suspect != "" {
-		notes = append(notes, "may be faulty: "+show(d.Suspect))
+		notes = append(notes, "may be faulty, or the programs may be: "+show(d.Suspect)) // show cuts off the end of the cause
 	}
 	if d.HeartbeatAgeSeconds > silentAfterSeconds && !d.LastContactUnknown {
 		silence := "no contact "
