@@ -1,6 +1,7 @@
 package api
 
 import (
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -88,7 +89,7 @@ func (v *view) wireMember(who Identity, j *model.Job) wire.ArrayMember {
 	}
 	end := v.now.UnixMilli()
 	if j.State.Terminal() {
-		out.Code, out.Message, end = j.EndCode().String(), j.EndText(), j.FinishedAtMS
+		out.Code, out.Message, end = j.EndCode().String(), oldtext.Reword(j.EndText()), j.FinishedAtMS
 		out.CutShort, out.SetupFailed = j.CutShort, j.SetupFailed
 		if j.State != model.JobSucceeded {
 			out.Origin = j.Origin.String()

@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -94,7 +95,7 @@ func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Per
 			}
 			p := periodOf(j, a.StartedAtMS)
 			p.End, p.Attempt, p.IdleSince = optionalTime(a.FinishedAtMS), int(a.Number), nil
-			p.State, p.Code, p.Message = "", a.End.String(), oneLine(a.EndText(), maxShownText)
+			p.State, p.Code, p.Message = "", a.End.String(), oneLine(oldtext.Reword(a.EndText()), maxShownText)
 			add(a.Devices, p)
 		}
 	}

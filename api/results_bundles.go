@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
 	"rcd/internal/compress"
@@ -403,13 +404,15 @@ func (v *view) jobWithBundle(r *http.Request, who Identity) (*model.Job, error) 
 // owner and, while the job is active, its host may do so. Administrators are not exempt.
 func (v *view) jobWithFiles(r *http.Request, who Identity) (*model.Job, error) {
 	job, err := v.exactJob(r.PathValue("id"))
+	by := submitterOf(who, r.URL.Query().Get("submitter"))
 	switch host := who.Role == model.RoleAgent; {
 	case err != nil:
 		return nil, err
 	case host && (!job.State.Active() || !who.ActsFor(job.Host)):
 		return nil, refuse(wire.CodeForbidden, "job %s does not run on this host, so it cannot read its files; use the token of its owner", job.ID())
-	case !host && !job.OwnedBy(who.Scope, submitterOf(who, r.URL.Query().Get("submitter"))):
-		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files, with the same token", job.ID(), job.Submitter)
+	case !host && !job.OwnedBy(who.Scope, by):
+		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files%s",
+			job.ID(), job.Submitter, fsm.OwnerAdvice(job, who.Scope, by))
 	}
 	return job, nil
 }

@@ -48,7 +48,8 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	by := submitterOf(c.who, in.Submitter)
 	owns := job.OwnedBy(c.who.Scope, by)
 	if !owns && c.who.Role != model.RoleAdmin {
-		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, or an administrator can delete its results", job.ID(), job.Submitter)
+		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner or an administrator can delete its results%s",
+			job.ID(), job.Submitter, fsm.OwnerAdvice(job, c.who.Scope, by))
 	}
 	// A multi-node job consists of one job (rank) per host. Naming rank 0 deletes the files of all
 	// ranks, and so does a purge. Naming any other rank deletes only that rank's files.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/raftnode"
@@ -34,8 +35,9 @@ func (s *server) resultsFetched(ctx context.Context, c *call, in wire.FetchedReq
 		return nil, err
 	}
 	c.index = v.Index()
-	if !job.OwnedBy(c.who.Scope, submitterOf(c.who, in.Submitter)) {
-		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, can report its results as fetched", job.ID(), job.Submitter)
+	if by := submitterOf(c.who, in.Submitter); !job.OwnedBy(c.who.Scope, by) {
+		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can report its results as fetched%s",
+			job.ID(), job.Submitter, fsm.OwnerAdvice(job, c.who.Scope, by))
 	}
 	ranks := v.Ranks(job)
 	failed := slices.ContainsFunc(ranks, func(rank *model.Job) bool { return rank.State != model.JobSucceeded })

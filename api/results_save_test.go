@@ -66,7 +66,7 @@ func TestRegularSavesLeaveTheHistoryOfAJobReadable(t *testing.T) {
 			n.storeResults(1, request+1, firstResults)
 		}
 		why, text := n.reasons("j-1")
-		if !why.Complete || strings.Count(text, "its results are stored") != 1 || why.Steps[len(why.Steps)-1].Index != c.machine.Index() {
+		if !why.Complete || strings.Count(text, "results stored") != 1 || why.Steps[len(why.Steps)-1].Index != c.machine.Index() {
 			t.Errorf("want all steps, and of the saves only the last: %+v", why)
 		}
 	})

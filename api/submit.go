@@ -338,7 +338,7 @@ func checkOwner(who Identity, job *model.Job, submitter string) error {
 	if who.Role == model.RoleAdmin || job.OwnedBy(who.Scope, submitterOf(who, submitter)) {
 		return nil
 	}
-	return refuse(string(command.NotJobOwner), "%s", fsm.NotOwner(job, who.Scope))
+	return refuse(string(command.NotJobOwner), "%s", fsm.NotOwnerAs(job, who.Scope, submitterOf(who, submitter)))
 }
 
 func howEnded(job *model.Job) string {

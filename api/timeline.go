@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rcd/fsm"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -87,7 +88,7 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 func periodOf(j *model.Job, startMS int64) wire.Period {
 	p := wire.Period{Kind: wire.PeriodJob, Start: wireTime(startMS), JobID: j.ID(), Submitter: j.Submitter, Name: j.Name, Preemptible: j.Preemptible}
 	if j.State.Terminal() {
-		p.State, p.Code, p.Message = j.State.String(), j.EndCode().String(), oneLine(j.EndText(), maxShownText)
+		p.State, p.Code, p.Message = j.State.String(), j.EndCode().String(), oneLine(oldtext.Reword(j.EndText()), maxShownText)
 	}
 	if j.Kind == model.KindHold {
 		p.Kind, p.Reason = wire.PeriodHold, j.Note

@@ -8,6 +8,7 @@ import (
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -77,9 +78,9 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error
 func rowSteps(job *model.Job, later []wire.WhyStep) (steps []wire.WhyStep) {
 	all := []eventlog.Record{{AtMS: job.SubmittedAtMS, Kind: command.EventJobQueued, HeldAfter: job.HeldAfter}}
 	for _, a := range job.Earlier {
-		all = append(all, eventlog.Record{AtMS: a.FinishedAtMS, Kind: command.EventJobEnded, Words: a.EndText() + "; it returned to the queue"})
+		all = append(all, eventlog.Record{AtMS: a.FinishedAtMS, Kind: command.EventJobEnded, Words: oldtext.Reword(a.EndText()) + "; it returned to the queue"})
 	}
-	all = append(all, eventlog.Record{AtMS: job.StartedAtMS, Kind: command.EventJobStarted}, eventlog.Record{AtMS: job.FinishedAtMS, Kind: command.EventJobEnded, Words: job.EndText()})
+	all = append(all, eventlog.Record{AtMS: job.StartedAtMS, Kind: command.EventJobStarted}, eventlog.Record{AtMS: job.FinishedAtMS, Kind: command.EventJobEnded, Words: oldtext.Reword(job.EndText())})
 	for _, known := range all {
 		at := wireTime(known.AtMS)
 		if known.AtMS == 0 || len(later) > 0 && !at.Before(later[0].Time) {
@@ -106,7 +107,7 @@ func (v *view) jobSentence(job *model.Job, who Identity) string {
 	phase := job.Phase()
 	switch {
 	case phase.Step == model.StepEnded:
-		text = eventlog.Ended(text, job.EndText()).String()
+		text = eventlog.Ended(text, oldtext.Reword(job.EndText())).String()
 		had := "; it had "
 		if job.EndCode() == model.EndStartFailed {
 			text, had = startFailureWords.Replace(text), ". It was assigned to "
@@ -194,7 +195,7 @@ func (v *view) firstFailureText(job *model.Job) string {
 	}
 	for _, r := range v.Ranks(job) {
 		if r.State.Terminal() && r.State != model.JobSucceeded && !r.AfterOtherRank() {
-			return fmt.Sprintf("; rank %d (%s) ended first: %s", r.Rank, r.ID(), r.EndText())
+			return fmt.Sprintf("; rank %d (%s) ended first: %s", r.Rank, r.ID(), oldtext.Reword(r.EndText()))
 		}
 	}
 	return ""

@@ -10,6 +10,7 @@ import (
 	"rcd/api/internal/eventlog"
 	"rcd/api/internal/journal"
 	"rcd/fsm/command"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -159,6 +160,9 @@ func (f LogFilter) stepText(entry *journal.Entry) string {
 		commands[e.Command] = true
 		if e.Kind == journal.Ended {
 			e.Text = startFailureWords.Replace(e.Text)
+		}
+		if e.Kind == journal.Results && e.Job == model.JobID(f.Job) {
+			e.Text = oldtext.ResultsStep(e.Text, e.Job, e.Host)
 		}
 		if e.Text != "" {
 			texts = append(texts, e.Text)

@@ -8,6 +8,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/internal/ident"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -128,7 +129,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	for _, a := range j.Earlier {
 		out.EarlierAttempts = append(out.EarlierAttempts, wire.Attempt{
 			Number: int(a.Number), DeviceID: strings.Join(a.Devices, ","), FinishedAt: wireTime(a.FinishedAtMS),
-			Code: a.End.String(), Message: a.EndText(), Origin: a.Origin.String(), StartedAt: optionalTime(a.StartedAtMS),
+			Code: a.End.String(), Message: oldtext.Reword(a.EndText()), Origin: a.Origin.String(), StartedAt: optionalTime(a.StartedAtMS),
 			Refused: a.Refused,
 		})
 	}
@@ -153,7 +154,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 	if !j.State.Terminal() {
 		return out
 	}
-	out.Code, out.Message, out.Background = j.EndCode().String(), j.EndText(), j.Background
+	out.Code, out.Message, out.Background = j.EndCode().String(), oldtext.Reword(j.EndText()), j.Background
 	out.CutShort = j.CutShort
 	if j.Signal != 0 {
 		out.Signal = model.SignalName(j.Signal)

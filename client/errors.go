@@ -64,6 +64,9 @@ type APIError struct {
 	RequestID string
 	// Replaying is true if the cause is a controller that is replaying its Raft log.
 	Replaying bool
+	// NeedsVersion is the first version that supports the request, such as "0.9", if the controller
+	// is too old for it and Message says no more than that.
+	NeedsVersion string
 }
 
 // Error returns "code: message".

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"rcd/internal/httpstream"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -138,6 +140,13 @@ func (c *Client) explainEnd(ctx context.Context, l *link) error {
 // what it has written there.
 func endedOnHost(what string, end *wire.Job, stderr string) error {
 	err := fmt.Errorf("%s on host %s has ended: %s", what, end.Host(), endOf(end))
+	if end.Code == model.EndStartFailed.String() {
+		cause, diskFull := oldtext.StartFailure(endOf(end))
+		if diskFull {
+			return fmt.Errorf("%s's disk is full", end.Host())
+		}
+		err = fmt.Errorf("%s could not start %s: %s", end.Host(), what, cmp.Or(cause, "the cause is unknown"))
+	}
 	if end.ProgramMissing {
 		return fmt.Errorf("%w; the rcd of this host may be too old, ask its administrator to upgrade it", err)
 	}

@@ -50,6 +50,7 @@ func changeGroup[T any](ctx context.Context, c *Client, method, name string, in 
 	if old, ok := errors.AsType[*APIError](err); ok && (old.Code == codeUnknownRoute || old.Status == http.StatusMethodNotAllowed) {
 		old.Status, old.Code = http.StatusConflict, codeFeatureRefused
 		old.Message = "a controller has an older version of rcd, which has no groups; upgrade all controllers, see: rc version"
+		old.NeedsVersion = ""
 	}
 	return out, err
 }

@@ -97,6 +97,7 @@ func (c *Client) ChangeService(ctx context.Context, name string, o ServiceChange
 	service, err := change[wire.Service](ctx, c, http.MethodPost, servicePath(name, "/change"), in)
 	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
 		old.Message = "a controller has an older version of rcd, which cannot change a service; upgrade all controllers, or use rc service set"
+		old.NeedsVersion = ""
 	}
 	return service, err
 }
@@ -131,6 +132,7 @@ func servicePath(name, rest string) string { return "/v1/services/" + url.PathEs
 func serviceError(err error) error {
 	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
 		old.Message = "a controller has an older version of rcd, which has no services; upgrade all controllers"
+		old.NeedsVersion = ""
 	}
 	return err
 }

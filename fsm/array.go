@@ -107,7 +107,7 @@ func (t *txn) ownedArray(number uint64, by, identity string, admin bool) (*model
 	members := t.ArrayMembers(number)
 	for _, j := range members { // the jobs of a batch can have different submitters
 		if !admin && !j.OwnedBy(identity, by) {
-			return nil, nil, reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwner(j, identity))
+			return nil, nil, reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwnerAs(j, identity, by))
 		}
 	}
 	if badName(by) {

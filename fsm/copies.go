@@ -29,7 +29,7 @@ func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 		case j == nil:
 			return t.notFound("no such job %s; see: rc jobs", model.JobID(s.Of))
 		case !j.OwnedBy(identity, s.Submitter):
-			return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can copy its files, with the same token", j.ID(), j.Submitter)
+			return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can copy its files%s", j.ID(), j.Submitter, OwnerAdvice(j, identity, s.Submitter))
 		case j.Kind == model.KindCopy:
 			return reject(command.BadRequest, "%s is a copy itself; name a job or a device", j.ID())
 		case t.filesOf(j).Host != "":

@@ -37,7 +37,11 @@ func (t *txn) checkInside(s *model.JobSpec, identity string) outcome {
 	case h.Kind == model.KindCopy:
 		return reject(command.BadRequest, "%s copies files, and no job can run inside it; use a hold or a job", h.ID())
 	case !h.OwnedBy(identity, s.Submitter):
-		return reject(command.NotJobOwner, "%s %s belongs to %s, and only its owner can run jobs inside it, with the same token; create your own hold", h.Kind, h.ID(), h.Submitter)
+		next := "; create your own hold"
+		if advice := OwnerAdvice(h, identity, s.Submitter); advice != "" {
+			next = advice + ", else create your own hold"
+		}
+		return reject(command.NotJobOwner, "%s %s belongs to %s, and only its owner can run jobs inside it%s", h.Kind, h.ID(), h.Submitter, next)
 	case h.State.Terminal():
 		return reject(command.HoldEnded, "%s %s has ended (%s); create a new one", h.Kind, h.ID(), h.State)
 	case h.KillRequested:

@@ -190,10 +190,11 @@ func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) strin
 
 // barredHosts lists the in-service hosts that match a job but are unavailable to it, by reason.
 type barredHosts struct {
-	refused, unable, shunned, foreign []hostCause
-	lent                              bool // a host in foreign accepts guest jobs
-	awaitsRoom                        bool // the job will try the hosts in refused again
-	awaitsFileServer                  bool // the same
+	refused, shunned, foreign []hostCause
+	diskFull, noEngine        []hostCause
+	lent                      bool // a host in foreign accepts guest jobs
+	awaitsRoom                bool // the job will try the hosts in refused again
+	awaitsFileServer          bool // the same
 }
 
 // bar reports whether a group, refusal or missing ability excludes the surveyed job from a device,
@@ -220,7 +221,11 @@ func (v *View) bar(s *survey, d *model.Device) bool {
 	if v.meta.Feature < levelRefusals || d.Lacks()&j.Needs() == 0 {
 		return false
 	}
-	s.barred.unable = appendHost(s.barred.unable, d.Host, lackOf(d, j).Detail)
+	if lack := lackOf(d, j); lack.Ability == model.AbilityFiles {
+		s.barred.diskFull = appendHost(s.barred.diskFull, d.Host, lack.Detail)
+	} else {
+		s.barred.noEngine = appendHost(s.barred.noEngine, d.Host, lack.Detail)
+	}
 	return true
 }
 
@@ -242,14 +247,21 @@ func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 		}
 		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: showCauses(summary, causes)})
 	} else if len(b.refused) > 0 {
-		summary := "it avoids " + hostsThat(b.refused, "has", "have") + " refused it"
+		text := hostsText(b.refused, "could not start it")
 		if b.awaitsRoom {
-			summary += ", until there is room"
+			text += "; it tries again when there is room"
 		}
-		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: showCauses(summary, b.refused)})
+		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: text})
 	}
-	if len(b.unable) > 0 {
-		reasons = append(reasons, WaitReason{Code: WaitHostUnable, Message: showCauses(textfmt.Count(len(b.unable), "host")+" cannot start such a job at present", b.unable)})
+	var unable []string
+	if len(b.diskFull) > 0 {
+		unable = append(unable, fullDisksText(b.diskFull))
+	}
+	if len(b.noEngine) > 0 {
+		unable = append(unable, hostsText(b.noEngine, "cannot start containers"))
+	}
+	if len(unable) > 0 {
+		reasons = append(reasons, WaitReason{Code: WaitHostUnable, Message: strings.Join(unable, ", and ")})
 	}
 	if len(b.shunned) > 0 {
 		reasons = append(reasons, WaitReason{Code: WaitHostAvoided, Message: showCauses("its array avoids "+textfmt.Count(len(b.shunned), "host"), b.shunned)})
@@ -260,9 +272,25 @@ func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 	return reasons
 }
 
-func hostsThat(hosts []hostCause, singular, plural string) string {
-	if len(hosts) == 1 {
-		return "the host that " + singular
+// hostsText returns a sentence with the hosts as its subject, followed by their causes.
+func hostsText(hosts []hostCause, predicate string) string {
+	if len(hosts) > 1 {
+		return showCauses(textfmt.Count(len(hosts), "host")+" "+predicate, hosts)
 	}
-	return fmt.Sprintf("%d hosts that %s", len(hosts), plural)
+	text := hosts[0].host + " " + predicate
+	if hosts[0].cause != "" {
+		text += ": " + hosts[0].cause
+	}
+	return textfmt.Ellipsis(text, maxShownList)
+}
+
+// fullDisksText names hosts whose disks are full. It omits the paths, which only operators need.
+func fullDisksText(hosts []hostCause) string {
+	switch len(hosts) {
+	case 1:
+		return hosts[0].host + "'s disk is full"
+	case 2:
+		return "the disks of " + hosts[0].host + " and " + hosts[1].host + " are full"
+	}
+	return fmt.Sprintf("the disks of %d hosts, such as %s, are full", len(hosts), hosts[0].host)
 }

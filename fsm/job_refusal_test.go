@@ -93,7 +93,7 @@ func TestARefusedJobKeepsItsPlaceAndItsRetries(t *testing.T) {
 	if j.Refusals != 1 || j.RetriesUsed() != 0 || j.QueueAtMS != first.QueueAtMS || j.StartByMS != first.StartByMS || j.Phase().RanBefore {
 		t.Fatalf("the refused job is %+v", j)
 	}
-	l.wantWaitReason(j, WaitRefused, "a: no account on A")
+	l.wantWaitReason(j, WaitRefused, "a could not start it: no account on A")
 	l.advanceMS(secondMS)
 	l.wantHost(l.queued(gpus(1, 0, 0)), "a")
 	later := l.queued(gpus(1, 0, 0))
@@ -235,7 +235,7 @@ func TestAllRanksFailWhenTooFewHostsAreLeft(t *testing.T) {
 	kill := model.Kill{Reason: second.KillBy, Cause: second.KillCause}.Outcome()
 	kill.JobRef = ref(second)
 	l.ok(&command.JobFinish{Host: "b", Instance: "i1", Outcome: kill})
-	l.wantWaitReason(first, WaitRefused, "a: no account")
+	l.wantWaitReason(first, WaitRefused, "a could not start it: no account")
 	l.ok(&command.HostDrain{Host: "c"})
 	for _, j := range l.m.View().Ranks(first) {
 		if l.wantNoHost(j, "a: no account", "c: it is drained"); j.ExitCode == nil {
@@ -275,7 +275,7 @@ func TestTheQueueWaitsWhileItsOnlyHostHasAFullDisk(t *testing.T) {
 				t.Fatal("a job does not try again")
 			}
 			l.ok(noRoomFor(j))
-			l.wantWaitReason(j, WaitRefused, "until there is room; a: no_room")
+			l.wantWaitReason(j, WaitRefused, "a could not start it: no_room; it tries again when there is room")
 		}
 	}
 	for pause := range int64(model.MaxRefusals + 2) { // also if the host never reports its disk
@@ -312,7 +312,7 @@ func TestAllRanksWaitForAFullDisk(t *testing.T) {
 	kill := model.Kill{Reason: first.KillBy, Cause: first.KillCause}.Outcome()
 	kill.JobRef = ref(first)
 	l.ok(&command.JobFinish{Host: "a", Instance: "i1", Outcome: kill})
-	l.wantWaitReason(first, WaitRefused, "b: no_room")
+	l.wantWaitReason(first, WaitRefused, "b could not start it: no_room")
 	l.lack("b")
 	l.wantHost(l.job(first.Number+1), "b")
 }
@@ -344,8 +344,12 @@ func TestAHostGetsNoJobsThatNeedWhatItLacks(t *testing.T) {
 		named := specs[0]
 		named.Selector, named.Pinned, named.Count = "", l.m.View().DevicesOn("a")[0].ID, 0
 		j := l.queued(specs[0])
-		l.wantWaitReason(j, WaitHostUnable, "a: trouble with "+ability.String())
-		l.wantWaitReason(l.queued(named), WaitHostUnable, "a: trouble")
+		want := "a's disk is full"
+		if ability == model.AbilityContainers {
+			want = "a cannot start containers: trouble with containers"
+		}
+		l.wantWaitReason(j, WaitHostUnable, want)
+		l.wantWaitReason(l.queued(named), WaitHostUnable, want)
 		if start := l.m.View().Forecast(l.m.View().NowMS(), nil).StartOf(j); start.AtMS != 0 {
 			t.Errorf("the job is expected at %+v", start)
 		}
@@ -435,7 +439,7 @@ func TestAClaimEndsWhenItsHostLosesAnAbility(t *testing.T) {
 		t.Fatal("the job has no claim")
 	}
 	l.lack("a", model.AbilityFiles)
-	l.wantWaitReason(j, WaitHostUnable, "a: trouble")
+	l.wantWaitReason(j, WaitHostUnable, "a's disk is full")
 }
 
 func TestAHostThatAJobDoesNotGetIsNotReservedForIt(t *testing.T) {
@@ -462,7 +466,7 @@ func TestAHostWithoutTheLabelOfItsEngineIsNamed(t *testing.T) {
 	s := selecting(model.ContainerLabel)
 	s.Image = "ubuntu"
 	first := l.queued(s)
-	l.wantWaitReason(l.queued(s), WaitHostUnable, "b: trouble with containers")
+	l.wantWaitReason(l.queued(s), WaitHostUnable, "b cannot start containers: trouble with containers")
 	l.wantNoHost(l.refuse(first), "a: no account", "b: trouble with containers")
 }
 

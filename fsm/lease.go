@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -80,7 +81,7 @@ func (t *txn) owned(number uint64, by, identity string, admin bool) (*model.Job,
 		return nil, t.notFound("no such job %s; see: rc jobs", model.JobID(number))
 	}
 	if !admin && !j.OwnedBy(identity, by) {
-		return nil, reject(command.NotJobOwner, "%s", NotOwner(j, identity))
+		return nil, reject(command.NotJobOwner, "%s", NotOwnerAs(j, identity, by))
 	}
 	if badName(by) { // it is stored in the row
 		return nil, reject(command.BadRequest, submitterTooLong)
@@ -89,11 +90,30 @@ func (t *txn) owned(number uint64, by, identity string, admin bool) (*model.Job,
 }
 
 // NotOwner returns the message for a caller who does not own a job.
-func NotOwner(j *model.Job, identity string) string {
-	if identity != j.Identity {
+func NotOwner(j *model.Job, identity string) string { return NotOwnerAs(j, identity, "") }
+
+// NotOwnerAs is NotOwner for a caller with the submitter name by, which can be empty.
+func NotOwnerAs(j *model.Job, identity, by string) string {
+	if identity != j.Identity && by == j.Submitter {
 		return "job " + j.ID() + " was submitted by " + j.Submitter + " with another token; use that token, or ask an administrator"
 	}
-	return "job " + j.ID() + " belongs to " + j.Submitter + "; if that is you, use --as " + j.Submitter + ", else ask them or an administrator"
+	text := "job " + j.ID() + " belongs to " + j.Submitter
+	if advice := OwnerAdvice(j, identity, by); advice != "" {
+		return text + advice + ", else ask them or an administrator"
+	}
+	return text + "; ask " + j.Submitter + " or an administrator"
+}
+
+// OwnerAdvice returns the end of a refusal, from "; " on, that tells a caller how to act as the
+// owner of a job. It returns "" if the caller is known to be somebody else.
+func OwnerAdvice(j *model.Job, identity, by string) string {
+	switch {
+	case identity == j.Identity:
+		return "; if that is you, use --as " + textfmt.ShellWord(j.Submitter)
+	case by == j.Submitter, j.Account() == "": // with a shared token, anyone may have chosen the name
+		return "; if that is you, use the token that submitted it"
+	}
+	return ""
 }
 
 // killReason returns the end reason of a job that a user has ended.

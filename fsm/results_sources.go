@@ -211,7 +211,7 @@ func withSources(after, from []model.Dependency) []model.Dependency {
 func checkSource(j *model.Job, identity, submitter string) outcome {
 	switch {
 	case !j.OwnedBy(identity, submitter):
-		return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can use its results, with the same token", j.ID(), j.Submitter)
+		return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can use its results%s", j.ID(), j.Submitter, OwnerAdvice(j, identity, submitter))
 	case j.Kind != model.KindJob || !j.HasDirectory():
 		return reject(command.NoResults, "%s %s has no directory of its own, so it has no results; submit it with --sync or --results, or wait for it with --after", j.Kind, j.ID())
 	case j.NoResults:

@@ -60,7 +60,7 @@ func (v *View) checkServiceOwner(old, s *model.Service) outcome {
 		if old.OwnedBy(s.Identity, s.Spec.Submitter) {
 			return outcome{}
 		}
-		return reject(command.NotJobOwner, "%s; choose another name", ownerText(old, s.Identity))
+		return reject(command.NotJobOwner, "%s; choose another name", ownerText(old, s.Identity, s.Spec.Submitter))
 	}
 	own := 0
 	for _, other := range v.services.scan {
@@ -94,8 +94,8 @@ func (t *txn) acceptService(s *model.Service) outcome {
 	return outcome{}
 }
 
-func ownerText(s *model.Service, identity string) string {
-	if identity != s.Identity {
+func ownerText(s *model.Service, identity, by string) string {
+	if identity != s.Identity && (by == "" || by == s.Spec.Submitter) {
 		return "service " + s.Name + " was set by " + s.Spec.Submitter + " with another token"
 	}
 	return "service " + s.Name + " belongs to " + s.Spec.Submitter
@@ -109,7 +109,7 @@ func (v *View) ownedService(ref command.ServiceRef, otherwise string) (*model.Se
 	case s == nil:
 		return nil, noService(ref.Name)
 	case !ref.Admin && !s.OwnedBy(ref.Identity, ref.By):
-		return nil, reject(command.NotJobOwner, "%s; %s", ownerText(s, ref.Identity), otherwise)
+		return nil, reject(command.NotJobOwner, "%s; %s", ownerText(s, ref.Identity, ref.By), otherwise)
 	case badName(ref.By): // it is stored in the row
 		return nil, reject(command.BadRequest, submitterTooLong)
 	}

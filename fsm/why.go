@@ -431,32 +431,69 @@ func (v *View) awaited(s *survey, held []candidate) candidate {
 	return v.firstToFree(held)
 }
 
-func (v *View) busy(held []candidate, example candidate, nowMS int64) WaitReason {
+func (v *View) busy(s *survey, held []candidate, nowMS int64) WaitReason {
 	r := WaitReason{Code: WaitDeviceBusy}
 	r.Devices, r.More = v.waitDevices(held, nowMS)
+	example := v.awaited(s, held)
 	first := v.waitDevice(example, nowMS)
-	holder := first.Device + ", in use by " + v.ownedJob(first.Holder, first.Job)
+	remark := ""
 	switch service := v.servedBy(v.jobs.get(first.Job)); {
 	case v.isFetching(v.jobs.get(first.Job)):
-		holder += ", which is fetching its files"
+		remark = ", which is fetching its files"
 	case first.Past:
-		holder += ", which is past its time limit"
+		remark = ", which is past its time limit"
 	case service != nil && v.leases.get(example.device.Lease).Lent:
-		holder += " of service " + service.Name + ", which is preemptible on reserved devices"
+		remark = " of service " + service.Name + ", which is preemptible on reserved devices"
 	case service != nil && service.Spec.Serves.YieldAfterMS > 0:
-		holder += " of service " + service.Name + ", which yields after " + roughly(service.Spec.Serves.YieldAfterMS) + " without a request"
+		remark = " of service " + service.Name + ", which yields after " + roughly(service.Spec.Serves.YieldAfterMS) + " without a request"
 	case service != nil && example.device.Permanent:
-		holder += " of service " + service.Name + ", which has no time limit and never yields"
+		remark = " of service " + service.Name + ", which has no time limit and never yields"
 	case v.leases.get(example.device.Lease).Preemptible:
-		holder += ", which is preemptible"
+		remark = ", which is preemptible"
 	case first.LatestEndMS == 0:
-		holder += " without a time limit"
+		remark = " without a time limit"
 	}
-	r.Message = "waiting for " + holder
-	if len(held) > 1 {
-		r.Message = fmt.Sprintf("waiting for one of %d devices, such as %s", len(held), holder)
+	holder := "in use by " + v.ownedJob(first.Holder, first.Job) + remark
+	if len(held) == 1 {
+		r.Message = "waiting for " + first.Device + ", " + holder
+		return r
+	}
+	r.Message = v.busyText(s, held)
+	// One holder among many matters only if it explains the wait, or can be asked to end a hold.
+	needsSeveral := s.job.PerHost() > 1 || s.job.Hosts > 1
+	if remark != "" || needsSeveral || first.Note != "" {
+		r.Message += "; " + first.Device + " is " + holder
 	}
 	return r
+}
+
+// busyText returns a sentence such as "all 6 GPUs are busy" for at least two held devices.
+func (v *View) busyText(s *survey, held []candidate) string {
+	slots, noun := held[0].device.IsSlot(), "GPUs"
+	if slots {
+		noun = "CPU slots"
+	} else if slices.ContainsFunc(held, func(c candidate) bool { return !isWholeGPU(c.device) }) {
+		noun = "devices"
+	}
+	registered := 0
+	for _, d := range v.devices.scan {
+		if d.IsSlot() == slots {
+			registered++
+		}
+	}
+	switch len(held) {
+	case registered:
+		return fmt.Sprintf("all %d %s are busy", len(held), noun)
+	case s.matching:
+		return fmt.Sprintf("all %d matching %s are busy", len(held), noun)
+	}
+	return fmt.Sprintf("%d matching %s are busy", len(held), noun)
+}
+
+// isWholeGPU reports whether the labels of a device show that it is a GPU, and not a slice of one.
+func isWholeGPU(d *model.Device) bool {
+	_, hasVRAM := d.Label("vram")
+	return hasVRAM && !scheduler.IsSlice(d)
 }
 
 // ownedJob returns a name such as "ann's job j-17".

@@ -66,7 +66,7 @@ func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
 		reasons = append(reasons, r)
 	}
 	if len(held) > 0 {
-		reasons = append(reasons, v.busy(held, v.awaited(s, held), nowMS))
+		reasons = append(reasons, v.busy(s, held, nowMS))
 	}
 	if len(claimed) == 0 {
 		return reasons

@@ -122,7 +122,7 @@ func TestAHolderWithoutALimitGivesNoLatestStart(t *testing.T) {
 	w := l.waiting(waits.Number)
 	wantCodes(t, w.reasons, WaitDeviceBusy)
 	wantStart(t, w.start, 0)
-	if r := w.reasons[0]; !strings.Contains(r.Message, "one of 2 devices") || !strings.Contains(r.Message, "without a time limit") || len(r.Devices) != 2 {
+	if r := w.reasons[0]; !strings.Contains(r.Message, "all 2 devices are busy") || !strings.Contains(r.Message, "without a time limit") || len(r.Devices) != 2 {
 		t.Errorf("%+v", r)
 	}
 }

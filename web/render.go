@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -75,6 +76,7 @@ var functions = template.FuncMap{
 	"memLimit":     model.FormatMemory,
 	"parentPath":   parentPath,
 	"rackKey":      model.RackKey,
+	"reworded":     oldtext.Reword,
 
 	"ranges":      textfmt.DeviceRanges,
 	"listRanges":  listRanges,

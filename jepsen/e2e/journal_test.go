@@ -49,7 +49,7 @@ func explainsIncidents(t *testing.T, entries int) {
 		c.restartFromSnapshot(t, n)
 	}
 	for _, n := range c.Nodes {
-		c.wantWords([]string{"why", job, "--node", n.ID}, "was assigned to box:gpu0", "is being stopped: killed by admin override (as olga)")
+		c.wantWords([]string{"why", job, "--node", n.ID}, "was assigned to box:gpu0", "is being stopped: killed by olga (administrator)")
 		c.wantWords([]string{"audit", "--who", "olga", "--node", n.ID}, "kill "+job+" accepted")
 		c.wantWords([]string{"why", "box:gpu1", "--node", n.ID}, "out of service: fell off the bus", "cleared by")
 		c.wantWords([]string{"raft", "log", "--kind", "epoch", "-o", "json", "--node", n.ID}, append(epoch.Effects, epoch.Text, epoch.Time)...)

@@ -14,6 +14,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -331,12 +332,12 @@ func newRecord(table *fsm.View, e command.Event, position int, show ShowDevice) 
 		}
 		switch {
 		case e.Kind == command.EventJobEnded && job.State.Terminal():
-			r.End, r.Words = job.EndCode().String(), job.EndText()
+			r.End, r.Words = job.EndCode().String(), oldtext.Reword(job.EndText())
 			r.cutShort = job.CutShort
 			r.Result = loggedEnd(job.State, job.EndCode(), job.ExitCode, job.Signal)
 		case e.Kind == command.EventJobEnded && len(job.Earlier) > 0: // it is retried, and may have other devices by now
 			last := &job.Earlier[len(job.Earlier)-1]
-			r.Device, r.Words = strings.Join(last.Devices, ","), last.EndText()
+			r.Device, r.Words = strings.Join(last.Devices, ","), oldtext.Reword(last.EndText())
 			r.Result = loggedEnd(last.End.State(last.ExitCode), last.End, last.ExitCode, last.Signal)
 		case e.Kind == command.EventJobEnded: // below feature level 3, a job forgets its attempts
 			r.Words = cmp.Or(e.Reason, "its host or device has failed")

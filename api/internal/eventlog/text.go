@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -53,11 +54,11 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventJobStarted:
 		return plain(job + " started on " + r.Host)
 	case command.EventJobEnded:
-		return Ended(job, cmp.Or(r.Words, r.Reason)) // Words is "" if the job was deleted as soon as it ended
+		return Ended(job, cmp.Or(r.Words, oldtext.Reword(r.Reason))) // Words is "" if the job was deleted as soon as it ended
 	case command.EventJobLateResult:
 		return plain(r.Host + " reported the result of " + job + " after it had ended")
 	case command.EventKillRequested:
-		return because(job+" is being stopped", r.Words)
+		return because(job+" is being stopped", oldtext.Reword(r.Words))
 	case command.EventJobExtended:
 		return plain("the time limit of " + job + " is now " + r.Words)
 	case command.EventJobChanged:
@@ -82,7 +83,7 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 		if r.Parts.Headline == model.ServiceFailed.String() {
 			return Text{"service " + r.Service + " has failed", r.Parts.Details}
 		}
-		return Text{"service " + r.Service + " is " + r.Parts.Headline, r.Parts.Details}
+		return Text{"service " + r.Service + " is " + r.Parts.Headline, oldtext.Reword(r.Parts.Details)}
 	case command.EventGeneration:
 		return because("the cluster state was replaced", InGlossaryTerms(r.Reason))
 	case command.EventDeviceState:

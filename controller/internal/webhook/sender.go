@@ -22,6 +22,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/clock"
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -274,7 +275,7 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 	if w.Array != 0 {
 		body.Array = model.ArrayID(w.Array)
 	} else if job != nil && job.State.Terminal() {
-		body.Code, body.Message = job.EndCode().String(), job.EndText()
+		body.Code, body.Message = job.EndCode().String(), oldtext.Reword(job.EndText())
 		body.CutShort = job.CutShort
 	}
 	if p := w.Problem; p != nil {

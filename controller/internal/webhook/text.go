@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/fsm"
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -97,11 +98,11 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		if job.ShouldResume() {
 			again += " --resume"
 		}
-		return subject + ": " + job.EndText() + "; " + w.Reason + ". Inspect it: rc ssh " + body.Job + ". Rerun it without queueing: " + again
+		return subject + ": " + oldtext.Reword(job.EndText()) + "; " + w.Reason + ". Inspect it: rc ssh " + body.Job + ". Rerun it without queueing: " + again
 	case job == nil || !job.State.Terminal(), w.Kind == model.WebhookResultsEvicted:
 		return subject + ": " + w.Reason + details
 	}
-	how := job.EndText()
+	how := oldtext.Reword(job.EndText())
 	if job.Hosts > 1 && job.State != model.JobSucceeded {
 		how = fmt.Sprintf("rank %d on host %s: %s", job.Rank, job.Host, how)
 	}

@@ -149,6 +149,10 @@ type rewording struct {
 
 // recentRewordings restore the words of version 0.8.0.
 var recentRewordings = []rewording{
+	{regexp.MustCompile(`by (\S+) \(administrator\)`), "by admin override (as $1)"},
+	{regexp.MustCompile(`(killed|released|stopped) by an administrator`), "$1 by admin override"},
+	{regexp.MustCompile(`(^|; )results stored`), "${1}its results are stored"},
+	{regexp.MustCompile(`\S+ no longer keeps a copy of the results`), "only the controllers keep its results now"},
 	{regexp.MustCompile(`the agent on (\S+) registered`), "the agent of $1 registered"},
 	{regexp.MustCompile(`asked to (stop|requeue|save|start|wake|release|extend|change|delete) `), "requested to $1 "},
 	{regexp.MustCompile(`host (\S+) is no longer drained`), "the drain of host $1 ended"},
@@ -205,8 +209,13 @@ var rewordings = []rewording{
 // isRewording reports whether old programs worded a message as old.
 func isRewording(text string, old any) bool {
 	recent := reword(text, recentRewordings)
-	return old == recent || old == reword(recent, rewordings)
+	forms := []string{recent, reword(recent, rewordings)}
+	was, isText := old.(string)
+	return isText && (slices.Contains(forms, was) || slices.Contains(forms, resultsSubject.ReplaceAllString(was, "$1")))
 }
+
+// resultsSubject matches the name of a job before a step about its results, which rc why omits.
+var resultsSubject = regexp.MustCompile(`(^|; )(?:\S+'s job j-\d+|j-\d+ of \S+): `)
 
 func reword(text string, phrases []rewording) string {
 	for _, r := range phrases {

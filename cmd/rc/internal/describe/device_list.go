@@ -130,6 +130,11 @@ func StateNote(d wire.DeviceView, show func(string) string) string {
 }
 
 func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
+	silent := d.HeartbeatAgeSeconds > silentAfterSeconds && !d.LastContactUnknown
+	if silent && oldtext.IsSilence(d.QuarantineReason) {
+		d.QuarantineReason = "host unreachable for " + human.Age(d.HeartbeatAgeSeconds)
+		silent = false // one note says it all
+	}
 	switch {
 	case d.ReturnsByItself:
 		notes = append(notes, "returns by itself: "+show(d.QuarantineReason))
@@ -160,7 +165,7 @@ func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
 	if d.Suspect != "" {
 		notes = append(notes, "may be faulty, or the programs may be: "+show(d.Suspect)) // show cuts off the end of the cause
 	}
-	if d.HeartbeatAgeSeconds > silentAfterSeconds && !d.LastContactUnknown {
+	if silent {
 		silence := "no contact "
 		if a := wire.AvailabilityOf(&d); a == wire.DeviceNoContact {
 			silence = a.Text() + " for "

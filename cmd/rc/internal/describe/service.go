@@ -58,7 +58,7 @@ func ServiceStop(s *wire.Service) string {
 	if by == "" {
 		return ""
 	}
-	text := "service " + s.Name + " was stopped by " + by
+	text := "service " + s.Name + " was " + oldtext.Reword("stopped by "+by)
 	if reason != "" {
 		text += `: "` + reason + `"`
 	}
@@ -78,7 +78,7 @@ func ServiceSentence(s *wire.Service, now time.Time) string {
 		text += " within " + human.Duration(s.RestartAt.Sub(now))
 	}
 	if s.Reason != "" {
-		text += ": " + s.Reason
+		text += ": " + oldtext.Reword(s.Reason)
 	}
 	return text
 }

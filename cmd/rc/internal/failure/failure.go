@@ -201,6 +201,8 @@ func Text(err error) string {
 		return output.Err.Error()
 	case errors.As(err, &outage):
 		return outage.Code() + ": " + outage.Message() + ". " + outage.Hint()
+	case errors.As(err, &refusal) && refusal.NeedsVersion != "":
+		return refusal.Message // its code is only an HTTP status
 	case errors.As(err, &refusal):
 		return refusal.Error()
 	}

@@ -215,7 +215,8 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 		l.omitVolumes()
 	}
 	if failure.HasCode(err, codeNotOwner) {
-		err = failure.Forbidden(fmt.Sprintf("job %s belongs to %s, and only its owner can list its results, with the same token", job.ID, job.Submitter))
+		err = failure.Forbidden(fmt.Sprintf("job %s belongs to %s, and only its owner can list its results. %sSee who you are: rc whoami",
+			job.ID, job.Submitter, textfmt.Step))
 	}
 	return l, err
 }

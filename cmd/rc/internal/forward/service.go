@@ -20,6 +20,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/clock"
+	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -191,7 +192,7 @@ func stateText(s *wire.Service) string {
 	if stop := describe.ServiceStop(s); stop != "" {
 		text = stop
 	} else if s.Reason != "" {
-		text += ": " + s.Reason
+		text += ": " + oldtext.Reword(s.Reason)
 	}
 	switch s.State {
 	case model.ServiceSleeping.String():

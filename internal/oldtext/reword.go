@@ -1,0 +1,44 @@
+package oldtext
+
+import "strings"
+
+// override matches an administrator in a reason. A name can have a remark in parentheses.
+var override = pattern(`^([^"]*?\bby )admin override(?: \(as ((?:[^()]|\([^()]*\))+)\))?`)
+
+// Reword returns stored text about the end of a job or service in the words that users see. It
+// leaves a quoted reason as it is.
+func Reword(text string) string {
+	if m := override().FindStringSubmatch(text); m != nil {
+		who := "an administrator"
+		if m[2] != "" {
+			who = m[2] + " (administrator)"
+		}
+		return m[1] + who + text[len(m[0]):]
+	}
+	return strings.Replace(text, "not started: write fence: ", "not started: the host cannot write to its data directory: ", 1)
+}
+
+// StartFailure returns why a job did not start, given the message about its end. diskFull is true
+// if the cause is a disk without free space. A quota is not such a cause.
+func StartFailure(message string) (cause string, diskFull bool) {
+	cause = strings.TrimPrefix(strings.TrimPrefix(Reword(message), "not started"), ": ")
+	return cause, strings.Contains(cause, "no space left on device")
+}
+
+// IsSilence reports whether the reason of a quarantine is that the host was unreachable.
+func IsSilence(reason string) bool { return strings.HasPrefix(reason, "no contact with its host") }
+
+// ResultsStep shortens the journal's sentence about the results of a job for the history of that
+// job. host is the host that ran it.
+func ResultsStep(sentence, job, host string) string {
+	_, what, found := strings.Cut(sentence, job+": ")
+	switch {
+	case !found:
+		return sentence
+	case what == "its results are stored":
+		return "results stored"
+	case what == "only the controllers keep its results now" && host != "":
+		return host + " no longer keeps a copy of the results" // it deletes them, or was retired
+	}
+	return what
+}
