@@ -36,11 +36,20 @@ const (
 	diskAtRisk                  // the host's cleanup may delete an only copy, or has stalled
 )
 
+// isFull is like d.IsFull, but also covers a disk of which the host has sent only its cleanup's
+// warning. That happens with old agents, and briefly after an agent starts.
+func isFull(d wire.Disk) bool {
+	if d.Space == nil && d.Cleanup != nil {
+		return d.Cleanup.FreeBytes < min(fullBelow, d.Cleanup.ReserveBytes)
+	}
+	return d.IsFull()
+}
+
 func stageOf(d wire.Disk) diskStage {
 	switch c := d.Cleanup; {
 	case c != nil && c.AtRisk != nil && !c.Stalled:
 		return diskAtRisk
-	case d.IsFull():
+	case isFull(d):
 		return diskFull
 	case c != nil && (c.Stalled || c.FreeBytes < c.ReserveBytes): // the next job's results are not safe
 		return diskAtRisk
@@ -80,7 +89,7 @@ func lowDisks(contacts []session.Contact, state diskState) (all []*lowDisk) {
 			}
 			low := &lowDisk{Disk: d, hosts: []string{h.Host}}
 			low.key, low.name = identifyDisk(h.Host, d, i == 0)
-			low.blocksJobs = d.IsFull() && holdsResults(d) && refusesFiles(state, h.Host)
+			low.blocksJobs = isFull(d) && holdsResults(d) && refusesFiles(state, h.Host)
 			reports = append(reports, low)
 		}
 	}
@@ -114,8 +123,8 @@ func identifyDisk(host string, d wire.Disk, isMain bool) (key, name string) {
 		return d.Share, "the share " + d.Share
 	case isShare: // a source such as "s3fs" is the same for all file systems of that type
 		return d.Share + " " + d.Mount, "the share at " + d.Mount
-	case isMain:
-		return strings.TrimSpace(host + " " + d.Mount), host + "'s disk"
+	case isMain: // its mount point is unknown until the host has measured it
+		return host, host + "'s disk"
 	}
 	return host + " " + d.Mount, host + "'s disk " + d.Mount
 }
@@ -150,7 +159,12 @@ func (d *lowDisk) alarm(jobs func(uint64) *model.Job) wire.Alarm {
 	return alarm
 }
 
-func (d *lowDisk) title() string { return d.name + " is " + d.Condition() }
+func (d *lowDisk) title() string {
+	if d.Space == nil && isFull(d.Disk) {
+		return d.name + " is full"
+	}
+	return d.name + " is " + d.Condition()
+}
 
 // conditionText returns the title, with the free space if that is what the disk is low on.
 func (d *lowDisk) conditionText() string {

@@ -172,3 +172,12 @@ func TestOnlyTheOwnerOfAJobIsToldHowToDeleteItsFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestAFullDiskKeepsItsAlarmWhileItsAgentRestarts(t *testing.T) {
+	warning := &wire.LowDisk{ID: "data", Dir: "/data/jobs", Reserve: 60 * megabyte}
+	measured := diskAlarms(hostWith("box2", warning, jobDisk(0)))[0]
+	restarted := diskAlarms(session.Contact{Host: "box2", Attached: true, LowDisk: warning})[0]
+	if restarted.Subject != measured.Subject || restarted.Headline != "box2's disk is full" {
+		t.Errorf("got %+v, want the same problem as %+v", restarted, measured)
+	}
+}
