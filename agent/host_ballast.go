@@ -35,7 +35,10 @@ func (a *agent) releaseBallast(j *job, start *wire.StartJob) {
 	}
 	_ = proc.Respond("data directory "+a.config.DataDir, diskTimeout, j.cancel, func() error {
 		if disk, err := room.Stat(a.config.DataDir); err != nil || disk.Free.Covers(ballastSize) {
-			return os.Mkdir(a.ballastDir(), 0o700)
+			if os.Mkdir(a.ballastDir(), 0o700) == nil {
+				a.refillBallast() // now, because the new volume can fill the disk before the next check
+			}
+			return nil
 		}
 		for n := range ballastFiles {
 			_ = os.Remove(a.ballastFile(n))
