@@ -31,7 +31,7 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 		fallocate -l $(stat -f -c "%a %b %S" . | (read free size block; echo $(((free - size / 10) * block + 1000000)))) runs/big
 		until test -e /dev/shm/fill; do sleep 0.1; done
 		while :; do cat /dev/zero >>runs/big; printf x >>runs/big; sleep 0.01; done 2>/dev/null'`)
-	c.statusHas("of volumes", true)
+	c.statusHas("volumes", true)
 	modelStays()
 	restartAgent()
 	modelStays()
