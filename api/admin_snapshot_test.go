@@ -37,7 +37,7 @@ func TestStatusNamesTheLeaderThatCannotReadItsSnapshot(t *testing.T) {
 		}
 		c.nodes["c3"].peer.LastLog, c.nodes["c3"].peer.Applied = 10, 10
 		wantStatus(t, c.nodes["c2"], wire.Degraded, "controller_behind")
-		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmSnapshot, Message: "the leader cannot read"}}
+		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmSnapshot, Headline: "the leader cannot read", Message: "the leader cannot read"}}
 		s := wantStatus(t, c.nodes["c2"], wire.Degraded, wire.AlarmSnapshot)
 		if q := s.Controllers; q.Reachable != q.Needed || !strings.HasSuffix(s.Problems[0].Command, " c1") {
 			t.Errorf("want that no other controller may fail, got %+v", s)

@@ -254,7 +254,7 @@ func TestRaftRoutesReturnAllFields(t *testing.T) {
 			Node: "c2", ClusterID: "abc", Generation: 1, State: "halted", Term: 7, Leader: "c1", LeaderAddr: "10.0.0.1:7000", LastLog: 12, Commit: 11,
 			Applied: 10, FSMIndex: 9, Epoch: 7, LastSnapshot: 5, Digest: "1f", Now: at, UptimeMS: 3, HoldoffMS: 4, Waiting: "for c3", Halted: "its digest differed",
 			Agents: 2, Attached: 1, Counts: map[string]int{"jobs running": 1},
-			Alarms:    []wire.Alarm{{Code: wire.AlarmHostDisk, Since: at, Message: "look at it", PartOf: "c1", Host: "box", Command: "rc describe box"}},
+			Alarms:    []wire.Alarm{{Code: wire.AlarmHostDisk, Since: at, Headline: "look", Message: "look at it", Subject: "box /data", Hosts: "box", PartOf: "c1", Host: "box", Command: "rc describe box"}},
 			PlainHTTP: "127.0.0.1:8080", OutputCopies: &wire.OutputCopies{Bytes: 5, Limit: 9, Jobs: 2, Complete: 1, Waiting: 1, Stopped: "no room"},
 		}
 		status := decode[wire.RaftStatus](t, n.ask("GET", "/v1/raft/status", "", 200))
@@ -267,7 +267,7 @@ func TestRaftRoutesReturnAllFields(t *testing.T) {
 			c.nodes[id].peer = &wire.RaftPeer{ID: id, Leader: i == 0, Voter: true, Address: "10.0.0.1:7000", HTTP: "10.0.0.1:8080", LastLog: 12, Applied: 11, Term: 7, Self: i == 1, Build: "1.4"}
 		}
 		c.nodes["c3"].peer.Halted = "its digest differed"
-		c.nodes["c3"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmNoMajority, Since: at, Message: "look at them"}}
+		c.nodes["c3"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmNoMajority, Since: at, Headline: "look", Message: "look at them"}}
 		c.nodes["c1"].peer.HeldLevel, c.nodes["c3"].peer.OtherCluster = 2, true
 		peers := decode[wire.RaftPeers](t, n.ask("GET", "/v1/raft/peers", "", 200)).Peers
 		if len(peers) != 3 || !peers[0].Leader || !peers[1].Self || peers[2].Halted == "" || peers[0].Term != 7 ||

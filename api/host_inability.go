@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"slices"
 
 	"rcd/model"
@@ -42,13 +41,12 @@ func (v *view) unableProblems(others []wire.Problem) (out []wire.Problem) {
 }
 
 func unableProblem(n wire.Inability, names []string) wire.Problem {
-	p := wire.Problem{Code: wire.ProblemHostUnable, Command: "rc hosts", ReturnsByItself: true}
+	p := wire.Problem{Code: wire.ProblemHostUnable, Command: "rc hosts", Hosts: model.ListHosts(names...), ReturnsByItself: true}
 	subject := "hosts " + firstNamed(names)
 	if len(names) == 1 {
 		subject, p.Host = "host "+names[0], names[0]
 	}
-	p.Message = fmt.Sprintf("%s cannot run %s: %s. rc notices automatically when this is fixed", subject, n.Jobs(), n.Text())
-	return p
+	return stated(p, subject+" cannot run "+n.Jobs(), ": "+n.Text()+". rc notices automatically when this is fixed")
 }
 
 // hasDiskAlarm reports whether a host's inability is a lack of disk space that one of the problems

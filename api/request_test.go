@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/jepsen/alarmtext"
 	"rcd/wire"
 )
 
@@ -44,6 +45,9 @@ func decode[T any](t *testing.T, raw string) T {
 	var v T
 	if err := json.Unmarshal([]byte(raw), &v); err != nil {
 		t.Fatalf("%v in %q", err, raw)
+	}
+	if status, ok := any(v).(wire.Status); ok {
+		alarmtext.Check(t, status.Problems...)
 	}
 	return v
 }

@@ -88,7 +88,8 @@ func (v *view) retryWaitProblems() (out []wire.Problem) {
 				continue
 			}
 			text, command := v.describeRetryWait(w)
-			p := wire.Problem{Code: wire.ProblemRetryWaits, Message: id + " " + text + ". Bring the host back if you can", Command: "rc why " + id, Host: w.Job.Host}
+			p := stated(wire.Problem{Code: wire.ProblemRetryWaits, Command: "rc why " + id, Host: w.Job.Host},
+				"a retry is delayed", ": "+id+" "+text+". Bring the host back if you can")
 			if command != "" {
 				p.Alternatives = []wire.Alternative{{When: "To restart the job now and lose that work", Command: command}}
 			}
@@ -96,7 +97,8 @@ func (v *view) retryWaitProblems() (out []wire.Problem) {
 		}
 	}
 	if len(others) > 0 {
-		out = append(out, wire.Problem{Code: wire.ProblemRetryWaits, Message: areNamed(others) + " also waiting for an unreachable host", Command: "rc why " + others[0]})
+		out = append(out, stated(wire.Problem{Code: wire.ProblemRetryWaits, Command: "rc why " + others[0]},
+			"more retries are delayed", ": "+areNamed(others)+" also waiting for an unreachable host"))
 	}
 	return out
 }

@@ -28,7 +28,7 @@ func TestTheWaitOfARetryIsShownAndCanBeEnded(t *testing.T) {
 		until, advice := job.RetryAt.Format(time.RFC3339), "rc change j-1 --stop-waiting"
 		n.shows("/v1/why/j-1", until, advice)
 		n.shows("/v1/ps", `"no_contact":true`)
-		n.shows("/v1/status", wire.ProblemRetryWaits, until, advice, "Retiring the host abandons those files and its volumes", `"rc why j-1"`)
+		n.shows("/v1/status", wire.ProblemRetryWaits, until, advice, "waiting for files that only this host has", `"rc why j-1"`)
 		for _, p := range fetchAs[wire.Status](n, clientToken, "GET", "/v1/status", "").Problems {
 			if p.Command == advice {
 				t.Errorf("the recommended command of %s discards the job's work", p.Code)

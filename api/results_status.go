@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"maps"
 	"net/http"
@@ -49,10 +48,8 @@ func (v *view) boundProblems() (out []wire.Problem) {
 				oldest = rest[0]
 			}
 		}
-		out = append(out, wire.Problem{
-			Code: wire.ProblemBound, Since: optionalTime(oldest.Work.BoundAtMS), Command: "rc why " + oldest.ID(),
-			Message: fmt.Sprintf("%s pinned to host %s, which has the only copy of the required results", areNamed(ids), host),
-		})
+		p := wire.Problem{Code: wire.ProblemBound, Since: optionalTime(oldest.Work.BoundAtMS), Command: "rc why " + oldest.ID(), Hosts: model.ListHosts(host)}
+		out = append(out, stated(p, areNamed(ids)+" pinned to host "+host, ", which has the only copy of the required results"))
 	}
 	return out
 }
@@ -73,10 +70,8 @@ func (v *view) awayProblems() []wire.Problem {
 	if oldest == nil {
 		return nil
 	}
-	return []wire.Problem{{
-		Code: wire.ProblemResultsAway, Since: optionalTime(oldest.Work.AwaySinceMS), Command: "rc why " + oldest.ID(),
-		Message: areNamed(ids) + " waiting for results that are stored on an unreachable host",
-	}}
+	p := wire.Problem{Code: wire.ProblemResultsAway, Since: optionalTime(oldest.Work.AwaySinceMS), Command: "rc why " + oldest.ID()}
+	return []wire.Problem{stated(p, areNamed(ids)+" waiting for results", " that are stored on an unreachable host")}
 }
 
 // unstoredResults lists the results that exist only on the given host. It scans all jobs, which is
@@ -166,10 +161,9 @@ func (v *view) evictionProblems() (out []wire.Problem) {
 		for _, j := range byUser[user] {
 			ids = append(ids, j.ID())
 		}
-		out = append(out, wire.Problem{
-			Code: wire.ProblemEvicted, Since: optionalTime(byUser[user][0].Work.EvictedAtMS), Command: "rc describe " + ids[0],
-			Message: fmt.Sprintf("the controllers deleted the last copy of some of %s's results to free disk space for unfinished jobs: %s affected", user, areNamed(ids)),
-		})
+		p := wire.Problem{Code: wire.ProblemEvicted, Since: optionalTime(byUser[user][0].Work.EvictedAtMS), Command: "rc describe " + ids[0]}
+		out = append(out, stated(p, "the controllers deleted the last copy of some of "+user+"'s results",
+			" to free disk space for unfinished jobs: "+areNamed(ids)+" affected"))
 	}
 	return out
 }

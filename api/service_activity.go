@@ -53,14 +53,12 @@ func unreadyText(a ServiceActivity) string {
 func (v *view) serviceProblems() (out []wire.Problem) {
 	for _, s := range v.Services() {
 		if a := v.activityOf(s); a.FailingMS > 0 {
-			out = append(out, wire.Problem{
-				Code: wire.ProblemServiceUnready, Service: s.Name, Message: "service " + s.Name + " " + unreadyText(a), Command: "rc service show " + s.Name,
-			})
+			out = append(out, stated(wire.Problem{Code: wire.ProblemServiceUnready, Service: s.Name, Command: "rc service show " + s.Name},
+				"service "+s.Name+" is not ready", ": it "+unreadyText(a)))
 		}
 		if j := v.Job(s.Job); s.State.HasJob() && j != nil && j.InQueue() {
-			out = append(out, wire.Problem{
-				Code: wire.ProblemServiceWaits, Service: s.Name, Message: "service " + s.Name + " cannot get a device, so its requests fail", Command: "rc why " + s.Name,
-			})
+			out = append(out, stated(wire.Problem{Code: wire.ProblemServiceWaits, Service: s.Name, Command: "rc why " + s.Name},
+				"service "+s.Name+" cannot get a device", ", so its requests fail"))
 		}
 	}
 	return out

@@ -118,7 +118,7 @@ func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, pee
 	if v.stale && slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.Replay != nil }) {
 		return // the problems in a partly replayed lease table may have ended long ago
 	}
-	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers), s.isOwnMachine)...), peers)
+	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers))...), peers)
 	out.Problems = append(out.Problems, v.detourProblems(peers)...)
 	out.Problems = append(out.Problems, v.unableProblems(out.Problems)...)
 	out.Problems = append(out.Problems, v.mountProblems()...)
@@ -137,6 +137,17 @@ func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, pee
 	out.Problems = append(out.Problems, v.versionProblems(peers)...)
 	out.Problems = append(out.Problems, v.heldLevelProblem(peers)...)
 	out.Problems = append(out.Problems, v.restoreProblem()...)
+}
+
+// stated returns p with a title, and with the message title + rest. A message has one cause and at
+// most two sentences, and leaves the recommended command to p.Command. The title must not contain
+// figures that change while the problem lasts, because each new title triggers a webhook.
+func stated(p wire.Problem, title, rest string) wire.Problem {
+	p.Headline, p.Message = title, title+rest
+	if p.Hosts == "" {
+		p.Hosts = model.ListHosts(p.Host)
+	}
+	return p
 }
 
 // viewWithin returns the state that a leader has confirmed within a time.
@@ -182,10 +193,9 @@ func (v *view) detourProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, through := range slices.Sorted(maps.Keys(hosts)) {
 		names := hosts[through]
 		slices.Sort(names)
-		out = append(out, wire.Problem{
-			Code: "host_forwarded", Command: "rc hosts",
-			Message: fmt.Sprintf("%s can reach the leader %s only through controller %s. %s", firstNamed(names), v.info.Leader, through, next),
-		})
+		p := wire.Problem{Code: "host_forwarded", Subject: through, Hosts: model.ListHosts(names...), Command: "rc hosts"}
+		out = append(out, stated(p, "hosts cannot reach the leader directly",
+			fmt.Sprintf(": %s can reach the leader %s only through controller %s. %s", firstNamed(names), v.info.Leader, through, next)))
 	}
 	return out
 }
@@ -225,9 +235,10 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 	}
 	for _, g := range groups {
 		ids := devices[g]
-		p := wire.Problem{Code: wire.ProblemQuarantined, Message: fmt.Sprintf("%s out of service: %s", areNamed(ids), g.reason), Command: "rc describe " + ids[0], Devices: ids}
+		p := wire.Problem{Code: wire.ProblemQuarantined, Command: "rc describe " + ids[0], Devices: ids, Hosts: model.ListHosts(g.host)}
+		title := areNamed(ids) + " out of service"
 		if d := v.Device(ids[0]); d.State != model.DeviceUnhealthy {
-			p.Code, p.Message = wire.ProblemSuspect, fmt.Sprintf("%s may be faulty: %s", firstNamed(ids), g.reason)
+			p.Code, title = wire.ProblemSuspect, firstNamed(ids)+" may be faulty"
 			p.Cause = g.reason
 		} else {
 			p.Cause = quarantineCause(d)
@@ -235,7 +246,9 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 				p.Cause += hostIsBack
 			}
 		}
-		if p.ReturnsByItself = g.returns; g.returns {
+		p = stated(p, title, ": "+g.reason)
+		p.ReturnsByItself = g.returns
+		if g.returns {
 			p.Message += returnNote(len(ids))
 		}
 		out = append(out, p)
@@ -284,14 +297,12 @@ func (v *view) outsideProblem(host string, full bool) []wire.Problem {
 	if ids == nil {
 		return nil
 	}
-	text, cause := areNamed(ids), strings.Join(processes, ", ")
+	cause := strings.Join(processes, ", ")
+	p := wire.Problem{Code: wire.ProblemUsedOutside, Command: "rc describe " + ids[0], Devices: ids, Hosts: model.ListHosts(host), Cause: cause, Full: full}
 	if full {
-		text += " full:"
+		return []wire.Problem{stated(p, areNamed(ids)+" full", ": used outside rc by "+cause)}
 	}
-	return []wire.Problem{{
-		Code: wire.ProblemUsedOutside, Command: "rc describe " + ids[0], Devices: ids,
-		Message: text + " used outside rc by " + cause, Cause: cause, Full: full,
-	}}
+	return []wire.Problem{stated(p, areNamed(ids)+" used outside rc", " by "+cause)}
 }
 
 // slotsProblem reports the full slots for which jobs wait. The counts of devices omit slots.
@@ -308,11 +319,11 @@ func (v *view) slotsProblem() []wire.Problem {
 			unlimited++
 		}
 	}
-	text := fmt.Sprintf("no CPU slot is free for %s: %s in use", textfmt.Count(len(waiting), "queued job"), areNamed(ids))
+	title, text := "no CPU slot is free for "+textfmt.Count(len(waiting), "queued job"), ": "+areNamed(ids)+" in use"
 	if unlimited > 0 {
 		text += fmt.Sprintf(", %d without a time limit. To give new CPU jobs a time limit, set cpu_slot_max_runtime in agent.yaml", unlimited)
 	}
-	return []wire.Problem{{Code: wire.ProblemSlotsFull, Message: text, Command: "rc devices --slots"}}
+	return []wire.Problem{stated(wire.Problem{Code: wire.ProblemSlotsFull, Command: "rc devices --slots"}, title, text)}
 }
 
 // versionProblems lists the controllers and hosts that an upgrade has left out.
@@ -328,10 +339,8 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		for _, version := range slices.Sorted(maps.Keys(controllers)) {
 			parts = append(parts, strings.Join(controllers[version], ", ")+": "+version)
 		}
-		out = append(out, wire.Problem{
-			Code: wire.ProblemVersions, Command: "rc version",
-			Message: fmt.Sprintf("the controllers run different versions (%s). Complete the upgrade", strings.Join(parts, "; ")),
-		})
+		out = append(out, stated(wire.Problem{Code: wire.ProblemVersions, Command: "rc version"},
+			"the controllers run different versions", " ("+strings.Join(parts, "; ")+"). Complete the upgrade"))
 	}
 	var hosts []string
 	for _, a := range v.Agents() {
@@ -344,10 +353,8 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		}
 	}
 	if len(hosts) > 0 {
-		out = append(out, wire.Problem{
-			Code: wire.ProblemVersions, Command: "rc hosts",
-			Message: areNamed(hosts) + " running a different version than the controllers. Complete the upgrade",
-		})
+		out = append(out, stated(wire.Problem{Code: wire.ProblemVersions, Command: "rc hosts", Hosts: model.ListHosts(hosts...)},
+			areNamed(hosts)+" running a different version than the controllers", ". Complete the upgrade"))
 	}
 	return out
 }
@@ -369,11 +376,9 @@ func (v *view) restoreProblem() []wire.Problem {
 		return nil
 	}
 	at = at.UTC()
-	return []wire.Problem{{
-		Code: wire.ProblemRestored, Since: &at, Command: "rc token list",
-		Message: "the cluster state was restored from a backup or recovered after quorum loss, so recent changes may be missing. " +
-			`Check for revoked tokens that are valid again, and for jobs whose user is "unknown"`,
-	}}
+	return []wire.Problem{stated(wire.Problem{Code: wire.ProblemRestored, Since: &at, Command: "rc token list"},
+		"the cluster state was restored", " from a backup or recovered after quorum loss, so recent changes may be missing. "+
+			`Check for revoked tokens that are valid again, and for jobs whose user is "unknown"`)}
 }
 
 // areNamed returns the first names with a verb: "box:gpu0 is", "box:gpu0 and 3 more are".

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"rcd/wire"
 )
@@ -30,15 +31,14 @@ func leaderWithoutSelf(peers []wire.RaftPeer) string {
 // noDecisions returns the rc status problem for a cluster that has no working leader, with a
 // message that gives the likely cause.
 func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem {
-	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no jobs can start and no requests are accepted. Running jobs continue"}
-	if q.Reachable < q.Needed {
-		p.Message = fmt.Sprintf("controller %s has no quorum: it reaches only %d of %d controllers, including itself, and needs %d. No jobs can start, but running jobs continue. "+
-			"First run rc status on the other controllers' machines, because they may still be working if only %[1]s is cut off. "+
-			"Start any that have stopped. If they are permanently lost, follow %[5]s",
-			s.NodeID, q.Reachable, q.Voters, q.Needed, repairGuide)
-	}
+	p := wire.Problem{Code: "no_leader", Command: "rc raft peers"}
+	title, rest := "the controllers have no leader", ", so no jobs can start and no requests are accepted. Running jobs continue"
 	if q.Voters == 1 {
-		p.Message = "the only controller is not working, so no jobs can start and no requests are accepted. Running jobs continue"
+		title = "the only controller is not working"
+	} else if q.Reachable < q.Needed {
+		title = "controller " + s.NodeID + " has no quorum"
+		rest = fmt.Sprintf(": it reaches only %d of %d controllers, including itself, so no jobs can start, but running jobs continue. "+
+			"Check whether the others are working without it, and start any that have stopped (see %s)", q.Reachable, q.Voters, repairGuide)
 	}
 	running := q.Reachable
 	for _, peer := range peers {
@@ -47,17 +47,18 @@ func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem 
 		}
 	}
 	leader, replays := findPeer(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Replay != nil })
-	stalled := stalledElections(peers)
+	stalled, why := stalledElections(peers)
 	switch {
 	case running < q.Needed && !slices.ContainsFunc(peers, isElecting):
 	case replays:
-		p.Message, p.Command = fmt.Sprintf("the leader %s is not ready yet, so no jobs can start until it has replayed its log. Running jobs continue", leader.ID), ""
+		p.Command = ""
+		title, rest = "the leader "+leader.ID+" is not ready yet", ", so no jobs can start until it has replayed its log. Running jobs continue"
 	case stalled != "":
-		p.Message = stalled + ". Running jobs continue, but no new jobs can start"
+		title, rest = stalled, why
 	case slices.ContainsFunc(peers, isSlow):
-		p.Message = "the controllers are responding too slowly to confirm a leader, so requests may time out and new jobs must wait. Running jobs continue"
+		title, rest = "the controllers are responding too slowly to confirm a leader", ", so requests may time out and new jobs must wait. Running jobs continue"
 	}
-	return p
+	return stated(p, title, rest)
 }
 
 // failedController returns the problem for a controller that has halted or is unreachable. The
@@ -65,26 +66,26 @@ func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem 
 // advice.
 func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 	problem := wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID}
+	name := "controller " + p.ID
 	removeWhen := "Only if " + p.ID + " is permanently lost"
 	switch {
 	case p.Halted != "":
 		problem.Code, problem.Command = "controller_halted", "rc raft status --node "+p.ID
-		problem.Message = fmt.Sprintf("controller %s has halted: %s (see %s)", p.ID, p.Halted, repairGuide)
+		cause, _, _ := strings.Cut(p.Halted, ". ") // the stored reason goes on with steps, which the command shows
+		problem = stated(problem, name+" has halted", ": "+cause+". To repair it, see "+repairGuide)
 		removeWhen = "To replace " + p.ID + ", after you have stopped it"
 	case p.OtherCluster:
 		problem.Code, problem.Command = "controller_in_other_cluster", "rc raft peers"
-		problem.Message = fmt.Sprintf("controller %s has probably lost its data directory: another cluster responds at its address, %s. "+
-			"Stop %[1]s so that users cannot submit jobs to the wrong cluster, and check whether its data disk is mounted. "+
-			`If the data is gone, follow "Rejoin after data loss" in %[3]s`, p.ID, p.Address, repairGuide)
+		problem = stated(problem, name+" has probably lost its data directory", fmt.Sprintf(": another cluster responds at its address, %s. "+
+			"Stop %s so that no jobs go to that cluster, and check whether its data disk is mounted (see %s)", p.Address, p.ID, repairGuide))
 		removeWhen = "Only if the data is gone, after you have stopped " + p.ID
 	case p.Slow:
-		problem.Message = fmt.Sprintf("controller %s does not respond in time, probably because it is overloaded or suspended. "+
-			"Check the CPU load and memory of its machine (see %s)", p.ID, overloadGuide)
-		return problem
+		return stated(problem, name+" does not respond in time", ", probably because it is overloaded or suspended. "+
+			"Check the CPU load and memory of its machine (see "+overloadGuide+")")
 	default:
 		problem.Command = "systemctl status rcd-serve"
-		problem.Message = fmt.Sprintf("controller %s is unreachable. Check its machine (%s) and network. "+
-			"On that machine, check the service, and restart it if it has stopped", p.ID, cmp.Or(p.Address, "address unknown"))
+		problem = stated(problem, name+" is unreachable",
+			". Check its machine ("+cmp.Or(p.Address, "address unknown")+") and network, then the service on that machine")
 	}
 	if q.Kept() { // removing a controller requires a quorum
 		problem.Alternatives = []wire.Alternative{{When: removeWhen, Command: "rc raft remove " + p.ID}}
@@ -119,13 +120,14 @@ func linkProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, pair := range wire.FailedLinks(peers) {
 		a, b := pair[0], pair[1]
 		if wire.IsSlowLink(a, b) {
-			out = append(out, wire.Problem{Code: wire.ProblemSlow, Controller: a.ID, Peer: b.ID, Message: fmt.Sprintf(
-				"requests between controllers %s and %s are timing out, probably because one of them is overloaded. Check the CPU load of both machines", a.ID, b.ID)})
+			out = append(out, stated(wire.Problem{Code: wire.ProblemSlow, Controller: a.ID, Peer: b.ID},
+				fmt.Sprintf("requests between controllers %s and %s are timing out", a.ID, b.ID),
+				", probably because one of them is overloaded. Check the CPU load of both machines"))
 			continue
 		}
-		out = append(out, wire.Problem{Code: wire.ProblemLink, Controller: a.ID, Peer: b.ID, Command: "rc raft peers", Message: fmt.Sprintf(
-			"the link between controllers %s and %s has failed, so stopping a controller may cost the cluster its quorum. Check the network and firewalls between %s and %s, in both directions",
-			a.ID, b.ID, a.Address, b.Address)})
+		out = append(out, stated(wire.Problem{Code: wire.ProblemLink, Controller: a.ID, Peer: b.ID, Command: "rc raft peers"},
+			fmt.Sprintf("the link between controllers %s and %s has failed", a.ID, b.ID),
+			fmt.Sprintf(", so stopping a controller may cost the cluster its quorum. Check the network and firewalls between %s and %s, in both directions", a.Address, b.Address)))
 	}
 	return out
 }
@@ -187,12 +189,11 @@ func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (o
 			if i := slices.IndexFunc(waiting, func(n wire.NonVoter) bool { return n.ID == p.ID }); i >= 0 && waiting[i].Waiting != "" {
 				text = ": " + waiting[i].Waiting
 			}
-			out = append(out, wire.Problem{Code: "controller_without_vote", Controller: p.ID, Message: fmt.Sprintf("controller %s is not a voter yet%s", p.ID, text), Command: "rc raft status"})
+			out = append(out, stated(wire.Problem{Code: "controller_without_vote", Controller: p.ID, Command: "rc raft status"},
+				"controller "+p.ID+" is not a voter yet", text))
 		case p.LastLog+lagEntries < last:
-			out = append(out, wire.Problem{
-				Code: "controller_behind", Controller: p.ID, Command: "rc raft peers",
-				Message: fmt.Sprintf("controller %s is %d log entries behind the leader. If it does not catch up, check its disk and network", p.ID, last-p.LastLog),
-			})
+			out = append(out, stated(wire.Problem{Code: "controller_behind", Controller: p.ID, Command: "rc raft peers"}, "controller "+p.ID+" is lagging",
+				fmt.Sprintf(": it is %d log entries behind the leader. If it does not catch up, check its disk and network", last-p.LastLog)))
 		}
 	}
 	return out

@@ -9,7 +9,7 @@ import (
 
 func TestAFailedLinkAndASlowLeaderAreProblemsWithANextStep(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		c.nodes["c1"].peer = &wire.RaftPeer{ID: "c1", Voter: true, Leader: true, Alarms: []wire.Alarm{{Code: wire.AlarmDiskSlow, Message: "slow"}}}
+		c.nodes["c1"].peer = &wire.RaftPeer{ID: "c1", Voter: true, Leader: true, Alarms: []wire.Alarm{{Code: wire.AlarmDiskSlow, Headline: "slow", Message: "slow"}}}
 		c.nodes["c2"].peer = &wire.RaftPeer{ID: "c2", Voter: true, Self: true, Unreachable: []string{"c3"}}
 		c.nodes["c3"].peer = &wire.RaftPeer{ID: "c3", Voter: true, Through: "c1"}
 		n := c.nodes["c2"]
@@ -68,7 +68,7 @@ func TestASlowDiskSuggestsATransferOnlyIfThatHelps(t *testing.T) {
 
 func TestTheServiceOfAnUnreachableControllerIsCheckedOnItsMachine(t *testing.T) {
 	p := failedController(wire.RaftPeer{ID: "c3", Address: "10.0.0.3:7400"}, wire.Quorum{})
-	if !strings.Contains(p.Message, "10.0.0.3:7400") || !strings.Contains(p.Message, "On that machine") || p.Title() != "controller c3 is unreachable" {
+	if !strings.Contains(p.Message, "10.0.0.3:7400") || !strings.Contains(p.Message, "on that machine") || p.Title() != "controller c3 is unreachable" {
 		t.Errorf("got %+v, want the address and where to run the command", p)
 	}
 }

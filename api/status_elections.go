@@ -14,9 +14,9 @@ import (
 const electionWriteBudget = 400 * time.Millisecond / 6
 
 // stalledElections explains why controllers that are running have no leader: their elections fail,
-// or are waiting for slow disks. It returns "" if neither is known to be the case. The text names
-// only controllers, so unauthenticated callers may see it.
-func stalledElections(peers []wire.RaftPeer) string {
+// or are waiting for slow disks. The message is title + rest, and is empty if neither is known to be
+// the case. It names only controllers, so unauthenticated callers may see it.
+func stalledElections(peers []wire.RaftPeer) (title, rest string) {
 	failed := 0
 	var slowDisks []string
 	var multipliers []float64
@@ -31,28 +31,27 @@ func stalledElections(peers []wire.RaftPeer) string {
 		}
 	}
 	hasLeader := slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Leader })
-	var text string
 	switch {
 	case wire.QuorumOf(peers, "").Voters == 1, slices.ContainsFunc(peers, wire.RaftPeer.IsStarved):
-		return "" // a shortage of CPU time has its own message, and makes disks look slow
+		return "", "" // a shortage of CPU time has its own message, and makes disks look slow
 	case failed > 0:
-		text = fmt.Sprintf("elections are failing: a quorum is running, but %s produced no stable leader", textfmt.Count(failed, "election"))
+		title, rest = "elections are failing", fmt.Sprintf(": a quorum is running, but %s produced no stable leader", textfmt.Count(failed, "election"))
 	case slowDisks != nil && !hasLeader:
-		text = "the controllers are running, but have not elected a leader yet"
+		title = "the controllers are running, but have not elected a leader yet"
 	default:
-		return ""
+		return "", ""
 	}
 	next := "move the data directories to faster disks"
 	if slowDisks != nil {
-		text += ". Disk writes are slow on " + series(slowDisks, "and")
+		rest += ", probably because disk writes are slow on " + series(slowDisks, "and")
 	} else {
-		text += ". The round trip between controllers may be too long"
+		rest += ", possibly because the round trip between controllers is too long"
 		next = "check their network"
 	}
 	if advised, ok := advisedMultiplier(slices.Min(multipliers)); ok {
 		next += fmt.Sprintf(`, or set "raft_multiplier: %g" in each controller.yaml and restart the controllers`, advised)
 	}
-	return text + ". If this continues, " + next
+	return title, rest + ". If this continues, " + next
 }
 
 // isElecting reports whether p is the responding controller and has recently taken part in a failed

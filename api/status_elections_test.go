@@ -20,7 +20,8 @@ func TestAStalledElectionIsBlamedOnlyOnWhatIsKnown(t *testing.T) {
 		"failures and a fast disk":      {wire.RaftPeer{FailedElections: 2, LogWriteMS: 5}, []string{"round trip", "raft_multiplier: 5"}},
 	} {
 		c.peer.ID, c.peer.Voter, c.peer.RaftMultiplier = "c1", true, 1
-		got := stalledElections([]wire.RaftPeer{c.peer, {ID: "c2", Voter: true, RaftMultiplier: 1}, {ID: "c3", Voter: true}})
+		title, rest := stalledElections([]wire.RaftPeer{c.peer, {ID: "c2", Voter: true, RaftMultiplier: 1}, {ID: "c3", Voter: true}})
+		got := title + rest
 		if c.want == nil && got != "" {
 			t.Errorf("%s: got %q, want no explanation", name, got)
 		}

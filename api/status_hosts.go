@@ -14,6 +14,9 @@ import (
 	"rcd/wire"
 )
 
+// hostGuide is the page of the manual about hosts that have failed.
+const hostGuide = "docs/operate/repair-host.md"
+
 // HostRefusal is the reason why a controller last rejected a host's agent.
 type HostRefusal = peer.HostRefusal
 
@@ -32,9 +35,9 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 		if rack := v.RackOf(a.Host); rack != "" {
 			text += " in rack " + rack
 		}
-		text += " is unreachable"
+		jobs := ""
 		if n := len(v.LiveJobsOn(a.Host)); n > 0 {
-			text += fmt.Sprintf("; %s may still be running there", textfmt.Count(n, "job"))
+			jobs = fmt.Sprintf("; %s may still be running there", textfmt.Count(n, "job"))
 		}
 		var p wire.Problem
 		if r, refused := v.info.Refusals[a.Host]; refused {
@@ -43,8 +46,7 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 			p = v.silenceAdvice(a, own(a), peers)
 		}
 		p.Code, p.Since, p.Host = wire.ProblemHostSilent, v.unreachableSince(a.Host), a.Host
-		p.Message = text + "; " + p.Message
-		out = append(out, p)
+		out = append(out, stated(p, text+" is unreachable", jobs+". "+p.Message))
 	}
 	return out
 }
@@ -53,18 +55,18 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 // is true if the host also runs this controller. The caller prepends "host X is unreachable" to the
 // message.
 func (v *view) refusalAdvice(host string, r HostRefusal, own bool) wire.Problem {
-	const refused = "the controllers reject its agent: "
+	const refused = "The controllers reject its agent: "
 	switch r.Code {
 	case RefusedToken:
 		return wire.Problem{
-			Message: refused + r.Message + ". Create a join code, then run sudo rcd join CODE and sudo systemctl restart rcd-agent on the host",
+			Message: refused + r.Message + ", so join the host again with a new code (see " + hostGuide + ")",
 			Command: "rc token create --role agent --name " + host,
 		}
 	case session.RefusedInUse:
 		wait := time.Duration(max(v.Settings().UnknownSilenceMS, v.Settings().HoldoffMS)) * time.Millisecond
-		return wire.Problem{Message: "it has rebooted, and will reconnect automatically within about " + model.FormatDuration(wait)}
+		return wire.Problem{Message: "It has rebooted, and will reconnect automatically within about " + model.FormatDuration(wait)}
 	case string(command.WrongMachine):
-		text := refused + "a different machine now uses this host name, or the operating system was reinstalled. Give the new machine its own host name"
+		text := refused + "a different machine now uses this host name, or the operating system was reinstalled, so give the new machine its own name"
 		p := wire.Problem{Message: text, Command: "rc hosts"}
 		if !own {
 			p.Alternatives = previewRetirement("Only if it replaces the old machine permanently", host)
@@ -79,24 +81,24 @@ func (v *view) refusalAdvice(host string, r HostRefusal, own bool) wire.Problem 
 // message.
 func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wire.Problem {
 	if a.Drain != nil && !a.Drain.Shutdown { // an operator has taken the host down for maintenance
-		return wire.Problem{Message: eventlog.WithReason("it is drained", a.Drain.Reason), Command: "rc hosts"}
+		return wire.Problem{Message: eventlog.WithReason("It is drained", a.Drain.Reason), Command: "rc hosts"}
 	}
 	if own {
-		return wire.Problem{Message: "it also runs this controller, so check its agent", Command: "systemctl status rcd-agent"}
+		return wire.Problem{Message: "It also runs this controller, so check its agent", Command: "systemctl status rcd-agent"}
 	}
-	text := "check its power, network and agent"
+	text := "Check its power, network and agent"
 	if a.Drain != nil {
-		text = "it was shut down, so start it and check its network"
+		text = "It was shut down, so start it and check its network"
+	}
+	if id := v.waitingFor(a.Host); id != "" {
+		text += ", because " + id + " is waiting for files that only this host has"
+		return wire.Problem{Message: text, Command: "rc why " + id}
 	}
 	// Mention a changed controller address only if the cluster has a single controller that is
 	// addressed by IP. With several controllers, agents learn a new address from the others, and a
 	// DNS name stays valid when the IP address changes.
 	if at, err := netip.ParseAddrPort(peers[0].Address); len(peers) == 1 && err == nil && !at.Addr().IsLoopback() {
-		text += fmt.Sprintf(`. If the controller's address has changed, set "controllers: [%s]" in the host's agent.yaml and restart its agent`, at)
-	}
-	if id := v.waitingFor(a.Host); id != "" {
-		text += ". " + id + " is waiting for files that only this host has. Retiring the host abandons those files and its volumes"
-		return wire.Problem{Message: text, Command: "rc why " + id}
+		text += fmt.Sprintf(`, and that its agent.yaml has "controllers: [%s]"`, at)
 	}
 	return wire.Problem{Message: text, Command: "rc hosts", Alternatives: previewRetirement("Only if "+a.Host+" will never return", a.Host)}
 }

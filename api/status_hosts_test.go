@@ -22,8 +22,8 @@ func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 			text    string
 			retires bool
 		}{
-			{HostRefusal{}, "is unreachable; ", true},
-			{HostRefusal{}, "check", true},
+			{HostRefusal{}, "is unreachable. ", true},
+			{HostRefusal{}, " agent", true},
 			{HostRefusal{Code: RefusedToken, Message: "its token is revoked"}, "its token is revoked", false},
 			{HostRefusal{Code: session.RefusedInUse}, "reconnect automatically within about 30s", false},
 			{HostRefusal{Code: session.RefusedProtocol, Message: "upgrade rcd"}, "upgrade rcd", false},

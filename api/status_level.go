@@ -27,8 +27,6 @@ func (v *view) heldLevelProblem(peers []wire.RaftPeer) []wire.Problem {
 	if held == "" {
 		return nil
 	}
-	return []wire.Problem{{
-		Code: wire.ProblemLevelHeld, Command: "rc version",
-		Message: fmt.Sprintf("the cluster is held at feature level %d, so newer features are unavailable: %s", v.FeatureLevel(), held),
-	}}
+	return []wire.Problem{stated(wire.Problem{Code: wire.ProblemLevelHeld, Command: "rc version"},
+		fmt.Sprintf("the cluster is held at feature level %d", v.FeatureLevel()), ", so newer features are unavailable: "+held)}
 }

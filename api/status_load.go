@@ -60,23 +60,21 @@ func (s *server) ifReplaying(code string) error {
 func loadProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, p := range peers {
 		if p.Overload != nil {
-			out = append(out, wire.Problem{Code: wire.ProblemOverloaded, Controller: p.ID, Message: overloadText(p, nil)})
+			out = append(out, overloadProblem(p, nil))
 		}
 	}
 	for _, p := range peers {
 		if p.Replay != nil {
-			out = append(out, wire.Problem{
-				Code: wire.ProblemReplaying, Controller: p.ID, Replay: p.Replay,
-				Message: fmt.Sprintf("controller %s is replaying its log (%s). Wait for the replay to finish, and do not restart any controller until then", p.ID, p.Replay),
-			})
+			out = append(out, stated(wire.Problem{Code: wire.ProblemReplaying, Controller: p.ID, Replay: p.Replay}, "controller "+p.ID+" is replaying its log",
+				fmt.Sprintf(" (%s). Wait for the replay to finish, and do not restart any controller until then", p.Replay)))
 		}
 	}
 	return append(out, electionProblem(peers)...)
 }
 
-// overloadText describes an overloaded controller, and names the responsible users if any are
+// overloadProblem describes an overloaded controller, and names the responsible users if any are
 // given.
-func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
+func overloadProblem(p wire.RaftPeer, users []wire.RejectedUser) wire.Problem {
 	var symptoms []string
 	next := "Give it more CPU cores, or reduce the load on its machine"
 	if p.Overload.Starved {
@@ -91,9 +89,10 @@ func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
 		for _, u := range users {
 			senders = append(senders, readerText(u))
 		}
-		next = "The load came from " + series(senders, "and") + ". Look for a script that polls in a loop"
+		next = "The load came from " + series(senders, "and") + ", so look for a script that polls in a loop"
 	}
-	return fmt.Sprintf("controller %s is overloaded: it %s in the last minute, so commands may be slow. %s (see %s)", p.ID, strings.Join(symptoms, " and "), next, overloadGuide)
+	return stated(wire.Problem{Code: wire.ProblemOverloaded, Controller: p.ID}, "controller "+p.ID+" is overloaded",
+		fmt.Sprintf(": it %s in the last minute. %s (see %s)", strings.Join(symptoms, " and "), next, overloadGuide))
 }
 
 // readerText describes a user's part in an overload.
@@ -114,7 +113,7 @@ func nameUsers(problems []wire.Problem, peers []wire.RaftPeer) {
 		problem := &problems[i]
 		p, _ := findPeer(peers, func(p wire.RaftPeer) bool { return p.ID == problem.Controller })
 		if problem.Code == wire.ProblemOverloaded && len(p.Overload.Users) > 0 {
-			problem.Message, problem.User = overloadText(p, p.Overload.Users), p.Overload.Users[0].Name
+			problem.Message, problem.User = overloadProblem(p, p.Overload.Users).Message, p.Overload.Users[0].Name
 		}
 	}
 }
@@ -148,13 +147,10 @@ func electionProblem(peers []wire.RaftPeer) []wire.Problem {
 	current := slices.Min(multipliers)
 	next := fmt.Sprintf("Since --raft-multiplier is already %g, check the CPU load, disks and network of the controllers", current)
 	if advised, ok := advisedMultiplier(current); ok {
-		next = fmt.Sprintf("If the controllers are busy or their network is slow, raise --raft-multiplier from %g to %g: "+
-			`set "raft_multiplier: %[2]g" in each controller.yaml, and restart the controllers one at a time, the leader last`, current, advised)
+		next = fmt.Sprintf("If the controllers are busy or their network is slow, set \"raft_multiplier: %g\" in each controller.yaml (see %s)", advised, overloadGuide)
 	}
-	return []wire.Problem{{
-		Code: wire.ProblemElections, Command: "rc raft log --kind epoch",
-		Message: fmt.Sprintf("the leader keeps changing: %d elections in the last %g minutes were caused by timeouts. %s", slices.Min(counts), wire.ElectionWindow.Minutes(), next),
-	}}
+	return []wire.Problem{stated(wire.Problem{Code: wire.ProblemElections, Command: "rc raft log --kind epoch"}, "the leader keeps changing",
+		fmt.Sprintf(": %d elections in the last %g minutes were caused by timeouts. %s", slices.Min(counts), wire.ElectionWindow.Minutes(), next))}
 }
 
 // waitsForReplay reports whether this controller or the leader is replaying its log, which can

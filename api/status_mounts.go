@@ -15,32 +15,32 @@ func (v *view) mountProblems() (out []wire.Problem) {
 		if a.Silent {
 			continue
 		}
-		add := func(code, command, text string) {
-			out = append(out, wire.Problem{Code: code, Host: a.Host, Message: text, Command: command, ReturnsByItself: true})
+		add := func(code, command, title, rest string) {
+			out = append(out, stated(wire.Problem{Code: code, Host: a.Host, Command: command, ReturnsByItself: true}, title, rest))
 		}
+		const effect = ", so jobs with files there cannot start on that host. "
 		faults := v.MountFaults(a.Host)
 		if points := faults.Unresponsive; len(points) > 0 {
-			add(wire.ProblemMountUnresponsive, "rc ps", fmt.Sprintf(
-				"%s not responding on host %s, so jobs with files there cannot start on that host. Check the file server and the network", areNamed(points), a.Host))
+			add(wire.ProblemMountUnresponsive, "rc ps", areNamed(points)+" not responding on host "+a.Host, effect+"Check the file server and the network")
 		}
 		if points := faults.Unmounted; len(points) > 0 {
-			add(wire.ProblemMountMissing, "", fmt.Sprintf(
-				"%s not mounted on host %s, so jobs with files there cannot start on that host. Mount the file system, or if it is no longer used, remove it from /etc/fstab and restart the agent", areNamed(points), a.Host))
+			add(wire.ProblemMountMissing, "", areNamed(points)+" not mounted on host "+a.Host,
+				effect+"Mount the file system, or if it is no longer used, remove it from /etc/fstab and restart the agent")
 		}
-		if text, job := v.unusableVolumes(a.Host, faults.Volumes); text != "" {
-			add(wire.ProblemVolumeUnusable, "rc describe "+model.JobID(job), text)
+		if paths, job := v.unusableVolumes(a.Host, faults.Volumes); job != nil {
+			add(wire.ProblemVolumeUnusable, "rc describe "+job.ID(), "host "+a.Host+" cannot use the directory of volume "+firstNamed(paths),
+				fmt.Sprintf(", so %s ran on %s instead. Mount or create the directory on %s, or list only the hosts that have it", job.ID(), job.Host, a.Host))
 		}
 	}
 	return out
 }
 
-// unusableVolumes describes the volumes (host directories mounted into jobs) that host has reported
-// as unusable, and returns the number of a job that needed one. It includes a volume only if the
-// job then started on another host, since otherwise the user may just have mistyped the path. text
-// is "" if there are none.
-func (v *view) unusableVolumes(host string, reported []model.JobVolume) (text string, job uint64) {
+// unusableVolumes returns the quoted paths of the volumes (host directories mounted into jobs) that
+// host has reported as unusable, and a job that needed one. It includes a volume only if the job
+// then started on another host, since otherwise the user may just have mistyped the path. example
+// is nil if there are none.
+func (v *view) unusableVolumes(host string, reported []model.JobVolume) (_ []string, example *model.Job) {
 	paths := map[string]bool{}
-	var example *model.Job
 	for _, volume := range reported {
 		j := v.Job(volume.Job)
 		if j == nil || volume.Index >= len(j.Volumes) || j.Host == host || j.Host == "" {
@@ -51,9 +51,5 @@ func (v *view) unusableVolumes(host string, reported []model.JobVolume) (text st
 			paths[fmt.Sprintf("%q", j.Volumes[volume.Index].Path)], example = true, j
 		}
 	}
-	if example == nil {
-		return "", 0
-	}
-	return fmt.Sprintf("host %s cannot use the directory of volume %s, so %s ran on %s instead. Mount or create the directory on %[1]s, or list only the hosts that have it",
-		host, firstNamed(slices.Sorted(maps.Keys(paths))), model.JobID(example.Number), example.Host), example.Number
+	return slices.Sorted(maps.Keys(paths)), example
 }

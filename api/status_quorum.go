@@ -42,8 +42,8 @@ func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
 		}
 	}
 	if len(missing) == 0 || wire.QuorumOf(peers, "").Kept() || slices.ContainsFunc(peers, isElecting) {
-		if stalled := stalledElections(peers); stalled != "" && !waitsForReplay(peers) {
-			return refuse(wire.CodeNoLeader, "%s cannot %s, because %s", s.NodeID, action, stalled)
+		if stalled, why := stalledElections(peers); stalled != "" && !waitsForReplay(peers) {
+			return refuse(wire.CodeNoLeader, "%s cannot %s, because %s", s.NodeID, action, stalled+why)
 		}
 		return errNoLeader
 	}

@@ -70,7 +70,7 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire
 		drained = drained && v.Agent(host).Drain != nil
 	}
 
-	text := fmt.Sprintf("rack %s is unreachable: rc has lost contact with ", r.Name)
+	text := ": rc has lost contact with "
 	if len(controllers) > 0 {
 		text += "controller " + strings.Join(controllers, ", controller ") + " and "
 	}
@@ -83,18 +83,18 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire
 		text += fmt.Sprintf("%d of %d hosts (%s)", len(hosts), len(r.Hosts), firstNamed(hosts))
 	}
 	if jobs > 0 {
-		text += fmt.Sprintf(". %s may still be running there", textfmt.Count(jobs, "job"))
+		text += fmt.Sprintf(", where %s may still be running", textfmt.Count(jobs, "job"))
 	}
+	next := "Check the rack's power and network"
 	if drained {
-		text += ". Its hosts are drained"
+		next = "Its hosts are drained, so check the rack's power and network when the maintenance is over"
 	}
-	p := wire.Problem{Code: wire.ProblemRackSilent, Command: "rc hosts", Since: since, Rack: r.Name}
+	p := wire.Problem{Code: wire.ProblemRackSilent, Command: "rc hosts", Since: since, Rack: r.Name, Hosts: model.ListHosts(hosts...)}
 	if withheld && !v.Settings().MassPermit {
-		text += ". So many hosts are unreachable that rc does not retry their jobs elsewhere until you set mass_permit"
+		next += "; rc retries no jobs elsewhere until you set mass_permit"
 		p.Alternatives = permitMassLoss()
 	}
-	p.Message = text + ". Check the rack's power and network"
-	return p
+	return stated(p, "rack "+r.Name+" is unreachable", text+". "+next)
 }
 
 // permitMassLoss suggests the setting that lets rc treat many unreachable hosts as failed at once.
@@ -149,9 +149,8 @@ func (v *view) rackNameProblems(peers []wire.RaftPeer) (problems []wire.Problem)
 		if v.FeatureLevel() < command.LevelResults || slices.ContainsFunc(names, func(name string) bool { return !model.SameRack(name, names[0]) }) {
 			effect = "are similar, but do not all count as one rack. If they are the same rack, use one spelling"
 		}
-		problems = append(problems, wire.Problem{
-			Code: wire.ProblemRackNames, Message: "the rack names " + series(parts, "and") + " " + effect, Command: "rc hosts",
-		})
+		problems = append(problems, stated(wire.Problem{Code: wire.ProblemRackNames, Command: "rc hosts"},
+			"rack names are nearly identical", ": "+series(parts, "and")+" "+effect))
 	}
 	return problems
 }

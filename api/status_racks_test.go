@@ -43,7 +43,7 @@ func TestASilentRackIsOneProblem(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 		silence(c, 6*time.Minute, "a", "b", "c")
-		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmWriteOffWithheld, Message: "many"}}
+		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmWriteOffWithheld, Headline: "many", Message: "many"}}
 		s := wantStatus(t, n, wire.Degraded, wire.ProblemRackSilent)
 		if p := s.Problems[0]; p.Rack != "r1" || len(s.Problems) != 5 || !reflect.DeepEqual(p.Alternatives, permitMassLoss()) || strings.Contains(p.Message+p.Command, "retire") {
 			t.Errorf("%+v", p)

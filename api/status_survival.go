@@ -46,7 +46,8 @@ func survival(peers []wire.RaftPeer, otherRacks []string) (*wire.RackSurvival, [
 	s.Message = l.sentence(s)
 	switch {
 	case s.Moves != nil:
-		return s, []wire.Problem{{Code: wire.ProblemRackDecisive, Message: l.advice(s.Moves), Command: "rc raft peers"}}
+		return s, []wire.Problem{stated(wire.Problem{Code: wire.ProblemRackDecisive, Command: "rc raft peers"},
+			"one rack failure can stop the cluster", ": "+l.advice(s.Moves))}
 	case l.quorum.Voters < minRedundant:
 		s.Message += fmt.Sprintf("; it needs %d controllers in %[1]d racks", minRedundant)
 	case s.Verdict == wire.SurvivalUnknown:
@@ -192,13 +193,13 @@ func (l layout) advice(moves []wire.RackMove) string {
 	if toNew != nil {
 		steps = append(steps, series(toNew, "and")+" to "+textfmt.Count((len(toNew)+limit-1)/limit, "new rack"))
 	}
-	text := fmt.Sprintf("one rack failure can stop the cluster: %s of the %d controllers, but no rack should have more than %d. Move %s",
+	text := fmt.Sprintf("%s of the %d controllers, but no rack should have more than %d. Move %s",
 		series(crowded, "and"), voters, limit, series(steps, "and"))
 	if limit == 1 && voters > minRedundant { // four voters need four racks
 		text += ", or run 3 or 5 controllers, for which 3 racks are enough"
 	}
 	if l.unplaced != nil {
-		text += ". Before that, " + l.nameRacks()
+		text += "; before that, " + l.nameRacks()
 	}
 	return text
 }
@@ -214,10 +215,8 @@ func redundancyProblem(peers []wire.RaftPeer) []wire.Problem {
 	if joining := len(peers) >= minRedundant; joining || wire.QuorumOf(peers, "").Voters != 2 {
 		return nil
 	}
-	return []wire.Problem{{
-		Code: wire.ProblemNoRedundancy, Command: "rc token create --role controller --name NAME",
-		Message: "the cluster has only 2 voting controllers, so it loses its quorum if either fails. Add a third controller",
-	}}
+	return []wire.Problem{stated(wire.Problem{Code: wire.ProblemNoRedundancy, Command: "rc token create --role controller --name NAME"},
+		"the cluster has only 2 voting controllers", ", so it loses its quorum if either fails. Add a third controller")}
 }
 
 func peerIDs(peers []wire.RaftPeer) (list []string) {

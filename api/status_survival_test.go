@@ -40,7 +40,7 @@ func TestSurvivalOfTheLossOfARack(t *testing.T) {
 		{"a b c?", "", "no [a b] []", ""},
 		{"a b c a?", "", "yes [] []", ""},
 		{"a b -", "", "unknown [] []", "set rack in controller.yaml on c3"},
-		{"a a -", "", "no [a] [{c2 }]", "Before that, set rack in controller.yaml on c3"},
+		{"a a -", "", "no [a] [{c2 }]", "before that, set rack in controller.yaml on c3"},
 		{"a b c d -", "", "yes [] []", ""},
 		{"- - -", "a", "unknown [] []", "on c1, c2 and c3"},
 		{"-", "a", "no [] []", "any rack with a controller"},
@@ -122,7 +122,7 @@ func TestOnlyACrowdedRackOfControllersDegradesTheCluster(t *testing.T) {
 		if peers := decode[wire.RaftPeers](t, c.nodes["c1"].ask("GET", "/v1/raft/peers", "", 200)).Peers; peers[1].Rack != "c" {
 			t.Errorf("%+v", peers)
 		}
-		c.nodes["c3"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmDisk, Message: "frozen"}}
+		c.nodes["c3"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmDisk, Headline: "frozen", Message: "frozen"}}
 		if s := wantStatus(t, c.nodes["c1"], wire.Degraded, wire.AlarmDisk).Racks; s.Verdict != wire.DoesNotSurvive || len(s.Down) != 1 {
 			t.Errorf("with a frozen disk: %+v", s)
 		}

@@ -59,7 +59,7 @@ func TestStatusNamesWhatNeedsAnOperator(t *testing.T) {
 		}
 		status(wire.Healthy, wire.ProblemSuspect)
 		n.through = map[string]string{"box": "c3"}
-		if s = status(wire.Degraded, "host_forwarded", wire.ProblemSuspect); !strings.HasPrefix(s.Problems[0].Message, "box can reach the leader c1 only through controller c3") {
+		if s = status(wire.Degraded, "host_forwarded", wire.ProblemSuspect); !strings.Contains(s.Problems[0].Message, "box can reach the leader c1 only through controller c3") {
 			t.Errorf("%+v", s.Problems[0])
 		}
 		n.through = nil
@@ -73,7 +73,7 @@ func TestStatusNamesWhatNeedsAnOperator(t *testing.T) {
 			t.Errorf("%+v", n)
 		}
 		c.nodes["c3"].peer.Halted = "its digest differed"
-		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmClocks, Since: time.Now(), Message: "the clocks differ by 12 s"}}
+		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmClocks, Since: time.Now(), Headline: "the clocks differ by 12 s", Message: "the clocks differ by 12 s"}}
 		c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{{Host: "box", Instance: "agent-1", SilenceMS: 400_000, DetachedMS: 400_000}}})
 		s = status(wire.Degraded, wire.AlarmClocks, "controller_halted", "host_silent")
 		if s.Controllers.Reachable != 2 || s.Problems[0].Since == nil || s.Problems[2].Since == nil {
@@ -107,7 +107,7 @@ func TestStatusNamesControllersThatCouldNotReplaceTheLeader(t *testing.T) {
 		behind.LastLog, behind.Applied = 5000-lagEntries, 10
 		wantStatus(t, c.nodes["c1"], wire.Healthy)
 		behind.LastLog = 1000
-		if p := wantStatus(t, c.nodes["c1"], wire.Degraded, "controller_behind").Problems[0]; p.Command != "rc raft peers" || !strings.Contains(p.Message, "c2 is 4000 log entries behind") {
+		if p := wantStatus(t, c.nodes["c1"], wire.Degraded, "controller_behind").Problems[0]; p.Command != "rc raft peers" || !strings.Contains(p.Message, "c2 is lagging: it is 4000 log entries behind") {
 			t.Errorf("%+v", p)
 		}
 		joins.Voter, joins.LastLog = false, 0

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -105,9 +104,10 @@ func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) 
 		if posted && d.Reason == model.ReasonFault && v.returnsByItself(d) {
 			continue // the device_recovered webhook will report the end of this problem
 		}
+		title := d.ID + " is out of service"
 		out = append(out, model.Problem{
 			Code: wire.ProblemQuarantined, Subject: d.ID, Command: "rc describe " + d.ID, Posted: posted,
-			Message: d.ID + " is out of service: " + cmp.Or(d.Detail, d.Reason.String()),
+			Title: title, Hosts: model.ListHosts(d.Host), Message: title + ": " + cmp.Or(d.Detail, d.Reason.String()),
 		})
 	}
 	return out
@@ -117,17 +117,19 @@ func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) 
 // does not group hosts, so that a problem's Subject stays the same while the problem lasts.
 func (v *view) unableFindings(problems []wire.Problem) (out []model.Problem) {
 	for _, h := range v.UnableHosts() {
-		var causes []string
+		var jobs, causes []string
 		for _, n := range wireInabilities(h.Inabilities) {
 			if !hasDiskAlarm(h.Host, n, problems) {
-				causes = append(causes, fmt.Sprintf("%s: %s", n.Jobs(), n.Text()))
+				jobs, causes = append(jobs, n.Jobs()), append(causes, n.Text())
 			}
 		}
 		if causes == nil {
 			continue
 		}
+		title := "host " + h.Host + " cannot run " + series(jobs, "or")
 		out = append(out, model.Problem{
-			Code: wire.ProblemHostUnable, Subject: h.Host, Message: "host " + h.Host + " cannot run " + strings.Join(causes, ". It also cannot run "), Command: "rc hosts",
+			Code: wire.ProblemHostUnable, Subject: h.Host, Command: "rc hosts",
+			Title: title, Hosts: model.ListHosts(h.Host), Message: title + ": " + strings.Join(slices.Compact(causes), ". Also: "),
 		})
 	}
 	return out

@@ -87,16 +87,17 @@ func (a agents) Admit(ctx context.Context, hello wire.Hello) (session.Admission,
 // reportDuplicates raises an alarm while two running agents use the same host name.
 func (c *Controller) reportDuplicates(now time.Time) {
 	view := c.machine.View()
-	var names []string
+	var names, hosts []string
 	for _, d := range c.term.Load().live.Duplicates(now, view) {
+		hosts = append(hosts, d.Host)
 		names = append(names, d.Host+" from "+cmp.Or(d.Address, "an unknown address"))
 	}
 	if len(names) == 0 {
 		c.alarms.clear(wire.AlarmDuplicateHost)
 		return
 	}
-	c.alarms.raise(wire.AlarmDuplicateHost, c.now(view), "two running agents use the same host name, so one is refused ("+firstFew(names)+
-		"). One machine is probably a clone of the other. Stop the agent on the clone, empty its data directory, and join it under a new name")
+	c.alarms.raise(wire.AlarmDuplicateHost, c.now(view), "two running agents use the same host name", ", so one is refused ("+firstFew(names)+
+		"). If that machine is a clone, stop its agent, empty its data directory, and join it under a new name", hosts...)
 }
 
 // Attached implements session.Backend. Readers of the jobs on the host may wait for it.

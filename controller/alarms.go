@@ -27,9 +27,15 @@ type alarmKey struct{ code, subject string }
 
 func keyOf(alarm wire.Alarm) alarmKey { return alarmKey{alarm.Code, alarm.Subject} }
 
-// raise adds an alarm. If there is one with the same code, its start time is kept.
-func (a *alarms) raise(code string, since time.Time, message string) {
-	a.put(wire.Alarm{Code: code, Since: since, Message: message})
+// newAlarm returns an alarm whose message is title + rest. The title must not contain figures that
+// change while the alarm lasts, because each new title triggers a webhook.
+func newAlarm(code string, since time.Time, title, rest string, hosts ...string) wire.Alarm {
+	return wire.Alarm{Code: code, Since: since.UTC(), Headline: title, Message: title + rest, Hosts: model.ListHosts(hosts...)}
+}
+
+// raise puts a new alarm. If there is one with the same code, its start time is kept.
+func (a *alarms) raise(code string, since time.Time, title, rest string, hosts ...string) {
+	a.put(newAlarm(code, since, title, rest, hosts...))
 }
 
 // put makes alarm the only one with its code.
@@ -106,24 +112,23 @@ func massSilenceAlarm(view *fsm.View) (wire.Alarm, bool) {
 	}
 	agents := view.Agents()
 	silent := slices.DeleteFunc(slices.Clone(agents), func(a *model.Agent) bool { return !a.Silent || a.WrittenOff })
-	var names, inRacks []string
+	var names, inRacks, hosts []string
 	for _, r := range view.SilentRacks() {
 		names, inRacks = append(names, "rack "+r.Name), append(inRacks, r.SilentHosts()...)
 	}
 	for _, a := range silent {
+		hosts = append(hosts, a.Host)
 		if !slices.Contains(inRacks, a.Host) {
 			names = append(names, a.Host)
 		}
 	}
-	message := fmt.Sprintf("%d of %d hosts are unreachable (%s), so rc suspects a network failure and does not end or retry their jobs. "+
-		"Check the network between the hosts and the controllers before you set mass_permit",
-		len(silent), len(agents), firstFew(names))
+	effect := ", so it suspects a network failure and does not end or retry their jobs. Check the network between the hosts and the controllers"
 	if view.Settings().MassPermit {
-		message = fmt.Sprintf("%d of %d hosts are unreachable (%s). Because mass_permit is set, rc treats them as failed after the usual timeout",
-			len(silent), len(agents), firstFew(names))
+		effect = ". Because mass_permit is set, rc treats them as failed after the usual timeout"
 	}
-	since := time.UnixMilli(view.NowMS() - (view.UptimeMS() - w.SinceMS)).UTC()
-	return wire.Alarm{Code: wire.AlarmWriteOffWithheld, Since: since, Message: message}, true
+	rest := fmt.Sprintf(": rc has lost contact with %d of %d hosts (%s)%s", len(silent), len(agents), firstFew(names), effect)
+	since := time.UnixMilli(view.NowMS() - (view.UptimeMS() - w.SinceMS))
+	return newAlarm(wire.AlarmWriteOffWithheld, since, "many hosts are unreachable", rest, hosts...), true
 }
 
 // alarmLogger logs all alarms on the leader, once every alarmEvery.

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 	"testing"
 	"time"
 
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/wire"
 )
 
 func TestAlarmsAreLoggedEachMinuteUntilTheyEnd(t *testing.T) {
@@ -25,8 +27,8 @@ func TestAlarmsAreLoggedEachMinuteUntilTheyEnd(t *testing.T) {
 	if n := lines(0); n != 0 {
 		t.Errorf("%d lines about nothing", n)
 	}
-	c.alarms.raise("tables_differ", zero, "look")
-	c.alarms.raise("tables_differ", zero.Add(time.Second), "look again") // it goes on
+	c.alarms.raise("tables_differ", zero, "look", "")
+	c.alarms.raise("tables_differ", zero.Add(time.Second), "look", " again") // it goes on
 	if list := c.allAlarms(); len(list) != 1 || !list[0].Since.Equal(zero) || list[0].Message != "look again" {
 		t.Errorf("alarms %+v", list)
 	}
@@ -46,7 +48,7 @@ func TestAlarmsAreLoggedEachMinuteUntilTheyEnd(t *testing.T) {
 
 func TestAnAlarmNeverBeginsAfterTheClusterTime(t *testing.T) {
 	c := &Controller{machine: fsm.New(fsm.Options{})}
-	c.alarms.raise("clocks_differ", c.now(c.machine.View()), "look")
+	c.alarms.raise("clocks_differ", c.now(c.machine.View()), "look", "")
 	leader := time.Now().Add(-time.Hour)
 	c.contacts.observeLeader(leader)
 	c.allAlarms()
@@ -85,5 +87,24 @@ func TestDeviceChangesAreLoggedInOneLinePerReason(t *testing.T) {
 	}
 	if got := strings.Join(lines, "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("got\n%s\nwant\n%s", got, strings.Join(want, "\n"))
+	}
+}
+
+func TestAlarmsWithOneCodeBeginAndEndSeparately(t *testing.T) {
+	var a alarms
+	first := time.Unix(1000, 0)
+	disk := func(subject string, since time.Time) wire.Alarm {
+		return wire.Alarm{Code: wire.AlarmHostDisk, Subject: subject, Since: since}
+	}
+	a.raise(wire.AlarmClocks, first, "the clocks differ", "")
+	a.replace(wire.AlarmHostDisk, []wire.Alarm{disk("a", first), disk("b", first)})
+	later := first.Add(time.Hour)
+	a.replace(wire.AlarmHostDisk, []wire.Alarm{disk("b", later), disk("c", later)})
+	got := map[string]int64{}
+	for _, alarm := range a.list() {
+		got[alarm.Subject] = alarm.Since.Unix()
+	}
+	if want := map[string]int64{"": first.Unix(), "b": first.Unix(), "c": later.Unix()}; !maps.Equal(got, want) {
+		t.Errorf("start times by subject: got %v, want %v", got, want)
 	}
 }

@@ -126,12 +126,12 @@ func (c *Controller) runBackups(ctx context.Context) {
 		default:
 			pause = backupRetry
 			c.log.Warn("backup failed", "err", err)
-			newest := "There is no backup yet"
+			newest := "there is no backup yet"
 			if !last.IsZero() {
-				newest = "The last backup is from " + last.Format(time.RFC3339)
+				newest = "the last backup is from " + last.Format(time.RFC3339)
 			}
-			c.alarms.raise(wire.AlarmBackup, c.now(c.machine.View()), fmt.Sprintf(
-				"controller %s cannot write backups to %s: %v. %s. Check that directory and its disk", c.config.NodeID, b.Dir, err, newest))
+			c.alarms.raise(wire.AlarmBackup, c.now(c.machine.View()), "controller "+c.config.NodeID+" cannot write backups",
+				fmt.Sprintf(": %v. Check %s and its disk; %s", err, b.Dir, newest))
 		}
 		select {
 		case <-time.After(max(pause, time.Second)):

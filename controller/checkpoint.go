@@ -114,7 +114,6 @@ func (c *Controller) checkAgreement() {
 // reportNoMajority raises an alarm if the digests of the voters differ and none has a majority. No
 // controller halts, because it is unknown which are correct.
 func (c *Controller) reportNoMajority(index uint64) {
-	c.alarms.raise(wire.AlarmNoMajority, time.UnixMilli(c.machine.View().NowMS()), fmt.Sprintf(
-		"the controllers' copies of the cluster state differ at Raft log entry %d, so at least one is damaged. No majority agrees, so rc cannot tell which, and all controllers keep running. "+
-			"Save a copy of each data directory, and report a bug with the output of rc debug and rc raft log --since %[1]d", index))
+	c.alarms.raise(wire.AlarmNoMajority, time.UnixMilli(c.machine.View().NowMS()), "the controllers' copies of the cluster state differ", fmt.Sprintf(
+		": at least one is damaged at Raft log entry %d, and no majority agrees. Save a copy of each data directory, and report a bug (see docs/reference/monitoring.md)", index))
 }

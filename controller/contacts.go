@@ -204,13 +204,14 @@ func (c *Controller) hostClocks() map[string]time.Duration {
 // messages that arrive late look like a difference.
 func (c *Controller) compareHostClocks(previous map[string]bool) map[string]bool {
 	wrong, clocks := map[string]bool{}, c.hostClocks()
-	var names []string
+	var names, hosts []string
 	for _, host := range slices.Sorted(maps.Keys(clocks)) {
 		if clocks[host].Abs() <= maxClockSkew {
 			continue
 		}
 		wrong[host] = true
 		if previous[host] {
+			hosts = append(hosts, host)
 			names = append(names, fmt.Sprintf("%s %+.1f s", host, clocks[host].Seconds()))
 		}
 	}
@@ -218,7 +219,7 @@ func (c *Controller) compareHostClocks(previous map[string]bool) map[string]bool
 		c.alarms.clear(wire.AlarmHostClocks)
 		return wrong
 	}
-	c.alarms.raise(wire.AlarmHostClocks, c.now(c.machine.View()), "host clocks differ from the controllers' clocks ("+firstFew(names)+
-		"), so the timestamps in job logs are wrong. Running jobs are not affected. Synchronize the clocks, for example with chrony")
+	c.alarms.raise(wire.AlarmHostClocks, c.now(c.machine.View()), "host clocks differ from the controllers' clocks",
+		", so the timestamps in job logs are wrong ("+firstFew(names)+"). Synchronize the clocks, for example with chrony", hosts...)
 	return wrong
 }

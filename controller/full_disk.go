@@ -55,13 +55,17 @@ func submitterOf(body any) string {
 	return ""
 }
 
-// fullDiskText returns the message of the full-disk alarm. If a GPU host shares the disk, the
-// message says what uses the most space.
-func (c *Controller) fullDiskText() string {
+// fullDiskAlarm returns the alarm that this controller's disk is full. If a GPU host shares the
+// disk, the alarm says what uses the most space.
+func (c *Controller) fullDiskAlarm(since time.Time) wire.Alarm {
+	next, details := "Free space on that disk", ""
 	if d, cause := c.ownDiskCause(); d != nil {
-		return c.refusesJobsText() + cause.text()
+		next, details = cause.text(), "rc describe "+d.hosts[0]
 	}
-	return c.refusesJobsText() + freeOwnDisk
+	alarm := newAlarm(wire.AlarmDiskFull, since, "controller "+c.config.NodeID+" accepts no new jobs",
+		fmt.Sprintf(", because the disk of %s is full. %s", c.config.DataDir, next))
+	alarm.Command = details
+	return alarm
 }
 
 // fullDiskTextFor returns the message that rejects a job of the user reader. Unlike the alarm, it

@@ -90,21 +90,18 @@ func (c *Controller) record(ctx context.Context, rejected rejectedMembers) {
 // cluster, and forgets the rejected rows of controllers that have left or report something else.
 // Only the leader knows this, so the alarm ends with its epoch.
 func (c *Controller) updateBehindAlarm(rejected rejectedMembers, members []command.MemberPut) {
-	var behind []string
+	var behind []wire.Alarm
 	for row, result := range rejected {
 		switch {
 		case !slices.Contains(members, row):
 			delete(rejected, row)
 		case result.Code == command.FeatureRefused:
-			behind = append(behind, result.Message)
+			alarm := newAlarm(wire.AlarmMemberBehind, c.now(c.machine.View()), "controller "+row.ID+"'s version is too old", ": "+result.Message)
+			alarm.Subject = row.ID
+			behind = append(behind, alarm)
 		}
 	}
-	if len(behind) == 0 {
-		c.alarms.clear(wire.AlarmMemberBehind)
-		return
-	}
-	slices.Sort(behind)
-	c.alarms.raise(wire.AlarmMemberBehind, c.now(c.machine.View()), "a controller's version is too old: "+strings.Join(behind, "; "))
+	c.alarms.replace(wire.AlarmMemberBehind, behind)
 }
 
 // noteLevel stores the feature level in the data directory, so that a build that does not support
@@ -286,8 +283,8 @@ func (c *Controller) compareClocks() {
 	if time.Since(c.clocks.wrongSince) < clocksWrongFor {
 		return
 	}
-	c.alarms.raise(wire.AlarmClocks, c.now(c.machine.View()), "the controllers' clocks differ ("+list+
-		"), so displayed times may be wrong. Running jobs are not affected. Synchronize the clocks, for example with chrony")
+	c.alarms.raise(wire.AlarmClocks, c.now(c.machine.View()), "the controllers' clocks differ",
+		", so displayed times may be wrong ("+list+"). Synchronize the clocks, for example with chrony")
 }
 
 // differences lists the controllers with the offsets of their clocks from the median, or returns ""

@@ -47,7 +47,7 @@ func TestTheAlarmOfAnOutdatedControllerEnds(t *testing.T) {
 // again.
 func TestTheAlarmOfAnOutdatedControllerEndsWithTheLeadership(t *testing.T) {
 	c := &Controller{machine: fsm.New(fsm.Options{})}
-	c.alarms.raise(wire.AlarmMemberBehind, time.Now(), "c3 knows 1; upgrade it.")
+	c.alarms.raise(wire.AlarmMemberBehind, time.Now(), "c3 knows 1", "; upgrade it")
 	ctx, end := context.WithCancel(t.Context())
 	end()
 	c.maintainMembers(ctx)

@@ -19,6 +19,7 @@ import (
 	"rcd/controller"
 	"rcd/deploy/monitoring"
 	"rcd/fsm"
+	"rcd/jepsen/alarmtext"
 	"rcd/jepsen/rig"
 	"rcd/wire"
 )
@@ -38,6 +39,7 @@ func (c *cluster) problem(code string) (s *wire.Status, p wire.Problem) {
 		p = s.Problems[i]
 		return nil
 	})
+	alarmtext.Check(c.t, s.Problems...)
 	return s, p
 }
 

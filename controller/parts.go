@@ -23,8 +23,8 @@ func (p parts) Propose(ctx context.Context, body any) error {
 	return err
 }
 
-func (p parts) RaiseAlarm(code string, since time.Time, message string) {
-	p.c.alarms.raise(code, since, message)
+func (p parts) RaiseAlarm(code string, since time.Time, title, rest string) {
+	p.c.alarms.raise(code, since, title, rest)
 }
 
 func (p parts) ClearAlarm(code string) { p.c.alarms.clear(code) }

@@ -71,8 +71,9 @@ func (r *refusedHosts) alarm(restored time.Time) (wire.Alarm, bool) {
 	if len(hosts) == 0 {
 		return wire.Alarm{}, false
 	}
-	return wire.Alarm{Code: wire.AlarmHostRefused, Since: restored.UTC(), Message: fmt.Sprintf(
-		"the restored cluster has no token for %s (%s), probably because the backup predates the token. Jobs may still be running there. "+
-			"For each host that you recognize, create a join code (rc token create --role agent --name %s), run sudo rcd join CODE on the host, and restart its agent",
-		textfmt.Count(len(hosts), "host"), firstFew(hosts), hosts[0])}, true
+	alarm := newAlarm(wire.AlarmHostRefused, restored, "hosts cannot rejoin the restored cluster", fmt.Sprintf(
+		": it has no token for %s (%s), where jobs may still be running. Join each host that you recognize again with a new code (see docs/reference/monitoring.md)",
+		textfmt.Count(len(hosts), "host"), firstFew(hosts)), hosts...)
+	alarm.Command = "rc token create --role agent --name " + hosts[0]
+	return alarm, true
 }

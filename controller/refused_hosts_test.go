@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"rcd/jepsen/alarmtext"
 )
 
 func TestRefusedHostsAreLimitedAndExpire(t *testing.T) {
@@ -21,6 +23,8 @@ func TestRefusedHostsAreLimitedAndExpire(t *testing.T) {
 		if len(r.last) != maxRefusedHosts {
 			t.Errorf("%d names, want %d", len(r.last), maxRefusedHosts)
 		}
+		many, _ := r.alarm(time.Now())
+		alarmtext.CheckAlarms(t, many)
 		time.Sleep(refusalShown + time.Second)
 		r.add("box7")
 		if alarm, _ := r.alarm(time.Now()); !strings.Contains(alarm.Message, "(box7)") {

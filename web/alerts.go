@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,97 +31,26 @@ type alertLine struct {
 	IsCommand bool
 }
 
-// alertTitles has the title for each code of a problem. The subject replaces @.
-var alertTitles = map[string]string{
-	"no_leader":                   "The cluster has no leader",
-	"controller_halted":           "Controller @ has stopped",
-	"controller_in_other_cluster": "Controller @ belongs to another cluster",
-	"controller_without_vote":     "Controller @ cannot vote yet",
-	"controller_behind":           "Controller @ is lagging",
-	wire.ProblemUnreachable:       "Controller @ is unreachable",
-	wire.ProblemLink:              "Controllers @ cannot reach each other",
-	wire.ProblemSlow:              "Slow responses between controllers @",
-	wire.ProblemOverloaded:        "Controller @ is overloaded",
-	wire.ProblemReplaying:         "Controller @ is replaying its Raft log",
-	wire.ProblemElections:         "The leader keeps changing",
-	wire.ProblemNoRedundancy:      "The controllers have no redundancy",
-	wire.ProblemVersions:          "An upgrade is incomplete",
-	wire.ProblemLevelHeld:         "The feature level is held back",
-	wire.ProblemRestored:          "The cluster state was restored",
-	wire.AlarmNoMajority:          "The controllers disagree about the cluster state",
-	wire.AlarmMemberBehind:        "A controller needs an upgrade",
-	wire.AlarmClocks:              "Controller clocks differ",
-	wire.AlarmGaveUp:              "Controller @ gave up leadership",
-	wire.AlarmDisk:                "Disk failure on controller @",
-	wire.AlarmDiskFull:            "Full disk on controller @",
-	wire.AlarmDiskSlow:            "Slow disk on controller @",
-	wire.AlarmSnapshot:            "Unreadable snapshot on controller @",
-	wire.AlarmBackup:              "Backup failed on controller @",
-	wire.AlarmOutputCopies:        "Controller @ cannot store logs",
-	wire.AlarmBundlesNotStored:    "Controller @ cannot store job files",
-	wire.AlarmBundlesAtRisk:       "Job files have too few copies",
-	wire.AlarmWebhooks:            "Webhooks are not being delivered",
-	wire.AlarmWebhookDropped:      "Webhooks were dropped",
-
-	wire.ProblemRackSilent:   "Rack @ is unreachable",
-	wire.ProblemRackDecisive: "Losing one rack would stop the cluster",
-	wire.ProblemRackNames:    "Rack names are nearly identical",
-
-	"host_forwarded":              "Hosts cannot reach the leader directly",
-	"hosts_absent_after_restore":  "Hosts have not reconnected since the restore",
-	wire.ProblemHostSilent:        "Host @ is unreachable",
-	wire.ProblemHostUnable:        "Some jobs cannot run on @",
-	wire.ProblemMountUnresponsive: "Unresponsive file system on @",
-	wire.ProblemMountMissing:      "Missing mount on @",
-	wire.ProblemVolumeUnusable:    "Unusable volume on @",
-	wire.AlarmWriteOffWithheld:    "Many hosts are unreachable",
-	wire.AlarmHostClocks:          "Host clocks differ",
-	wire.AlarmHostDisk:            "Low disk space on @",
-	wire.AlarmDuplicateHost:       "Two agents use the same host name",
-	wire.AlarmHostRefused:         "Host tokens were refused",
-
-	wire.ProblemQuarantined: "@ is out of service",
-	wire.ProblemSuspect:     "@ may be faulty",
-	wire.ProblemUsedOutside: "@ is used outside rc",
-
-	wire.ProblemBound:          "Jobs can start on only one host",
-	wire.ProblemResultsAway:    "Jobs need results from an unreachable host",
-	wire.ProblemRetryWaits:     "A retry is waiting for an unreachable host",
-	wire.ProblemEvicted:        "Results were deleted to free disk space",
-	wire.ProblemSlotsFull:      "All CPU slots are in use",
-	wire.ProblemServiceUnready: "Service @ is not ready",
-	wire.ProblemServiceWaits:   "Service @ is waiting for a GPU",
-}
-
-// titleOf returns the short title of a problem. An unknown code, which a newer controller may send,
-// becomes the title itself.
+// titleOf returns the title of a problem. It begins with a capital letter if its first word is known
+// not to be a name.
 func titleOf(p wire.Problem) string {
-	title, known := alertTitles[p.Code]
-	if !known {
-		words := strings.ReplaceAll(cmp.Or(p.Code, "problem"), "_", " ")
-		return strings.ToUpper(words[:1]) + words[1:]
+	title := cmp.Or(p.Title(), p.Code)
+	word, _, _ := strings.Cut(title, " ")
+	isWord := word != "" && !strings.ContainsFunc(word, func(r rune) bool { return r < 'a' || r > 'z' })
+	if p.Headline == "" || !isWord || slices.Contains(p.Hosts.Names(), word) {
+		return title
 	}
-	subject := cmp.Or(p.Controller, p.Service, p.Host, p.Rack)
-	switch {
-	case len(p.Devices) == 1:
-		subject = p.Devices[0]
-	case len(p.Devices) > 1:
-		subject = textfmt.Count(len(p.Devices), "device")
-		title = strings.Replace(title, "@ is", "@ are", 1)
-	case p.Peer != "":
-		subject += " and " + p.Peer
-	case subject == "" && (p.Code == wire.ProblemHostUnable || p.Code == wire.AlarmHostDisk):
-		subject = "one or more hosts"
-	}
-	return strings.Join(strings.Fields(strings.Replace(title, "@", subject, 1)), " ")
+	return strings.ToUpper(title[:1]) + title[1:]
 }
 
 // detailOf returns the lines of a message, without a first clause that only repeats the title.
 func detailOf(title, message string) (detail []alertLine) {
-	for _, separator := range []string{": ", "; ", ". "} {
-		if clause, rest, found := strings.Cut(message, separator); found && strings.EqualFold(clause, title) {
-			message = rest
-			break
+	if len(message) > len(title) && strings.EqualFold(message[:len(title)], title) {
+		for _, separator := range []string{": ", "; ", ". ", ", so ", ", ", " "} {
+			if rest, found := strings.CutPrefix(message[len(title):], separator); found {
+				message = rest
+				break
+			}
 		}
 	}
 	for line := range strings.Lines(message) {

@@ -17,14 +17,13 @@ func TestAnAlertHasATitleThatItsDetailDoesNotRepeat(t *testing.T) {
 	}{
 		{wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{"box:gpu0"}, Message: "box:gpu0 is out of service: XID 79"},
 			"box:gpu0 is out of service", []alertLine{{Text: "XID 79"}}},
-		{wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{"a:gpu0", "b:gpu0"}, Message: "a:gpu0 and b:gpu0 are out of service: XID 79"},
-			"2 devices are out of service", []alertLine{{Text: "a:gpu0 and b:gpu0 are out of service: XID 79"}}},
-		{wire.Problem{Code: wire.ProblemUnreachable, Controller: "c2", Message: "controller c2 is unreachable; check it:\n  one\n  two"},
+		{wire.Problem{Headline: "controller c2 is unreachable", Message: "controller c2 is unreachable; check it:\n  one\n  two"},
 			"Controller c2 is unreachable", []alertLine{{Text: "check it:"}, {"one", true}, {"two", true}}},
-		{wire.Problem{Code: wire.ProblemLink, Controller: "c1", Peer: "c3"}, "Controllers c1 and c3 cannot reach each other", nil},
-		{wire.Problem{Code: wire.AlarmHostDisk, Host: "box"}, "Low disk space on box", nil},
-		{wire.Problem{Code: wire.AlarmHostDisk}, "Low disk space on one or more hosts", nil},
-		{wire.Problem{Code: "fan_stopped", Message: "since noon"}, "Fan stopped", []alertLine{{Text: "since noon"}}},
+		{wire.Problem{Headline: "box is hot", Hosts: "box", Message: "box is hot, so jobs are slow"}, "box is hot", []alertLine{{Text: "jobs are slow"}}},
+		{wire.Problem{Headline: "box2's disk is full", Message: "ann uses 5 GB"}, "box2's disk is full", []alertLine{{Text: "ann uses 5 GB"}}},
+		// An older controller sends no title.
+		{wire.Problem{Message: "the clocks differ (c2 +9 s), so times are wrong"}, "the clocks differ", []alertLine{{Text: "(c2 +9 s), so times are wrong"}}},
+		{wire.Problem{Code: "fan_stopped"}, "fan_stopped", nil},
 	} {
 		title := titleOf(c.problem)
 		if detail := detailOf(title, c.problem.Message); title != c.title || !slices.Equal(detail, c.detail) {
@@ -36,7 +35,7 @@ func TestAnAlertHasATitleThatItsDetailDoesNotRepeat(t *testing.T) {
 func TestAPageShowsEachAlertOnce(t *testing.T) {
 	bodies := lab(1, 1, 1)
 	status := bodies["/v1/status"].(wire.Status)
-	clocks := wire.Problem{Code: wire.AlarmClocks, Message: "c2 is 9 s ahead", Command: "first command\nsecond command"}
+	clocks := wire.Problem{Code: wire.AlarmClocks, Headline: "clocks differ", Message: "c2 is 9 s ahead", Command: "first command\nsecond command"}
 	clocks.Alternatives = []wire.Alternative{{When: "Only if c2 is lost", Command: "last resort"}}
 	status.Problems = append(status.Problems, clocks, clocks)
 	status.Changes = []wire.StatusChange{{At: now, Code: wire.ChangeQuarantined, Device: "box0:gpu0", Headline: "box0:gpu0 failed", Message: "box0:gpu0 failed: XID 79"}}

@@ -17,7 +17,7 @@ func TestPagesShowWhatHostsReportOfTheirGPUs(t *testing.T) {
 	bodies["/v1/devices/box0:gpu1/describe"] = wire.Describe{DeviceView: returning}
 	bodies["/v1/hosts"] = []wire.Host{{Name: "box0", Shares: "cpu"}}
 	bodies["/v1/status"] = wire.Status{Devices: wire.DeviceCounts{Total: 2, UsedOutside: 1}, Problems: []wire.Problem{
-		{Code: wire.ProblemUsedOutside, Message: process, Devices: []string{"box0:gpu0"}},
+		{Code: wire.ProblemUsedOutside, Headline: "box0:gpu0 is used outside rc", Message: "box0:gpu0 is used outside rc by " + process, Devices: []string{"box0:gpu0"}},
 		{Code: "device_quarantined", Message: "in use", Devices: []string{"box0:gpu1"}, ReturnsByItself: true},
 	}}
 	bodies["/v1/jobs/j-1/gpus"] = []wire.GPUUse{{Device: "box0:gpu0", JobUsed: &wire.Used{PeakGPUBytes: 3 << 30}}}

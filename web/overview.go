@@ -88,7 +88,7 @@ func (v *visit) overview() (any, error) {
 	}
 	p.Free = p.Status.Devices.Of(wire.DeviceFree)
 	v.expectStart(&p)
-	p.Today, p.Tolerated = today.Total, max(p.Status.Controllers.Spare(), 0)
+	p.Today, p.Tolerated = today.Total, p.Status.Tolerated()
 	next := slices.Clone(p.Queue.Jobs)
 	for _, a := range p.Queue.Arrays {
 		if a.Next != nil {

@@ -11,7 +11,7 @@ func TestPagesGroupHostsByRack(t *testing.T) {
 	bodies := lab(1, 1, 1)
 	bodies["/v1/hosts"] = []wire.Host{{Name: "a"}, {Name: "b", Rack: "r2", State: wire.HostUnreachable}, {Name: "c", Rack: "r1"}, {Name: "d", Rack: "r2"}}
 	bodies["/v1/timeline"] = wire.Timeline{Devices: []wire.DeviceTimeline{{DeviceID: "a:gpu0"}, {DeviceID: "b:gpu0", Rack: "r2"}, {DeviceID: "c:gpu0", Rack: "r1"}}}
-	bodies["/v1/status"] = wire.Status{Problems: []wire.Problem{{Code: wire.ProblemRackSilent, Message: "silent", Rack: "r2"}, {Message: "a part", PartOf: "r2"}}}
+	bodies["/v1/status"] = wire.Status{Problems: []wire.Problem{{Code: wire.ProblemRackSilent, Headline: "rack r2 is unreachable", Message: "silent", Rack: "r2"}, {Message: "a part", PartOf: "r2"}}}
 	b := open(t, &fakeAPI{bodies: bodies}, false)
 	for path, want := range map[string]string{
 		"/?back=12h": `href="/devices#rack-r2">Rack r2 is unreachable<.*silent.*>rack r1<.*/hosts/c.*>rack r2<.*/hosts/b.*>no rack<.*/hosts/a`,

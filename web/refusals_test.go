@@ -12,6 +12,6 @@ func TestThePagesNameWhatAHostCannotDo(t *testing.T) {
 	const text = "cannot run jobs with an image: runc is missing; install it"
 	bodies["/v1/status"] = wire.Status{Problems: []wire.Problem{{Code: wire.ProblemHostUnable, Host: "node", Message: "host node " + text}}}
 	open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{
-		"/devices": {"cannot run jobs with an image"}, "/cluster": {text}, "/hosts/node": {text},
+		"/devices": {"cannot run jobs with an image"}, "/cluster": {"host node cannot run jobs with an image", "runc is missing; install it"}, "/hosts/node": {text},
 	})
 }

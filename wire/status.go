@@ -119,6 +119,28 @@ func (s *Status) OwnProblems() []Problem {
 	return slices.DeleteFunc(slices.Clone(s.Problems), func(p Problem) bool { return p.PartOf != "" })
 }
 
+// Replaying returns the IDs of the voters that are replaying their logs.
+func (s *Status) Replaying() (ids []string) {
+	for _, p := range s.Problems {
+		lacksVote := func(other Problem) bool {
+			return other.Code == "controller_without_vote" && other.Controller == p.Controller
+		}
+		if p.Code == ProblemReplaying && !slices.ContainsFunc(s.Problems, lacksVote) {
+			ids = append(ids, p.Controller)
+		}
+	}
+	return ids
+}
+
+// Tolerated returns how many controllers can safely fail now. Unlike Quorum.Spare, it does not rely
+// on a controller that is replaying its log, which cannot serve requests and may be unable to vote.
+func (s *Status) Tolerated() int {
+	if s.Health == Unavailable {
+		return 0
+	}
+	return max(s.Controllers.Spare()-len(s.Replaying()), 0)
+}
+
 // The codes of problems without contact.
 const (
 	ProblemUnreachable = "controller_unreachable"

@@ -36,6 +36,7 @@ type lab struct {
 	memory    map[string]uint64 // of each GPU of a host, in bytes
 	hosts     []string
 	down      string               // an unreachable controller, or ""
+	alarms    []wire.Alarm         // of the leader
 	ends      map[uint64]time.Time // of running jobs, without those that run until the present
 	runtime   func(*model.Job) time.Duration
 	fails     func(*model.Job) bool
@@ -253,6 +254,7 @@ func (l *lab) RaftPeers(context.Context) (peers []wire.RaftPeer) {
 		peers = append(peers, wire.RaftPeer{ID: id, Leader: i == 0, Self: i == 0, Voter: true, Reachable: id != l.down, Address: fmt.Sprintf("10.0.0.%d:7400", i+1),
 			LastLog: l.index, Applied: l.index - uint64(i), Term: labTerm, Build: "v1.4.0", Rack: fmt.Sprintf("r%d", i+1)})
 	}
+	peers[0].Alarms = l.alarms
 	return peers
 }
 

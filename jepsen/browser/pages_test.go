@@ -25,6 +25,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // smallLab has 14 GPUs, which are in use, and a queue.
@@ -55,6 +56,13 @@ func TestAlertsAreReadable(t *testing.T) {
 	t.Parallel()
 	l := smallLab(t)
 	l.down = "c3"
+	l.alarms = []wire.Alarm{{
+		Code: wire.AlarmHostDisk, Since: time.Now(), Host: "vega", Hosts: "vega", Headline: "vega's disk is full", Command: "rc describe vega",
+		Message: "vega's disk is full, so jobs with files cannot start. ann's volumes use 564 of 602 MB",
+	}, {
+		Code: wire.AlarmBackup, Since: time.Now(), Headline: "controller c1 cannot write backups",
+		Message: "controller c1 cannot write backups: mkdir /mnt/storage/infrastructure/backups/resource-controller/production: read-only file system",
+	}}
 	for _, device := range []string{"nova:gpu2", "nova:gpu3"} {
 		l.must(t, &command.DeviceFault{Device: device, Detail: "XID 48: double-bit ECC error"})
 	}
@@ -62,8 +70,15 @@ func TestAlertsAreReadable(t *testing.T) {
 	b := open(t, l.serve(t))
 	b.readsAll("alerts-", map[string]string{"overview": "/", "cluster": "/cluster"})
 	b.do(chromedp.Navigate(b.origin + "/"))
-	for _, text := range []string{"Controller c3 is unreachable", "rc raft remove c3", "2 devices are out of service"} {
+	for _, text := range []string{"Controller c3 is unreachable", "rc raft remove c3", "nova:gpu3 are out of service"} {
 		b.waits("an alert", "#needs", text)
+	}
+	b.do(chromedp.EmulateViewport(375, 667))
+	if *screenshots != "" {
+		b.picture("alerts-phone", chromedp.FullScreenshot(100), nil)
+	}
+	if faults := evaluate[[]string](b, badLayout); len(faults) > 0 {
+		t.Errorf("at 375 pixels: %q", faults)
 	}
 }
 

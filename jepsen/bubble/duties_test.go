@@ -14,6 +14,7 @@ import (
 	ctl "rcd/controller"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/jepsen/alarmtext"
 	"rcd/jepsen/rig"
 	"rcd/model"
 	"rcd/raftnode"
@@ -367,6 +368,7 @@ func TestDifferentDigestsWithoutMajorityRaiseAlarm(t *testing.T) {
 func (f *fleet) alarm(n *rig.Node, code string) bool {
 	for _, a := range f.status(n).Alarms {
 		if a.Code == code && a.Message != "" && !a.Since.IsZero() {
+			alarmtext.CheckAlarms(f.t, a)
 			return true
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/jepsen/alarmtext"
 	"rcd/jepsen/rig"
 	"rcd/wire"
 )
@@ -26,6 +27,7 @@ func (f *fleet) statusFrom(rc *client.Client) *wire.Status {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+	alarmtext.Check(f.t, s.Problems...)
 	return s
 }
 
@@ -128,7 +130,7 @@ func TestAControllerThatIsCutOffDoesNotSpeakForTheCluster(t *testing.T) {
 			t.Errorf("with all addresses: %+v", s)
 		}
 		p := f.statusFrom(f.clientOf(alone)).Problems[0]
-		if !strings.Contains(p.Message, alone.ID+" has no quorum") || !strings.Contains(p.Message, "may still be working") || strings.Contains(p.Message+p.Command, "recover") {
+		if !strings.Contains(p.Message, alone.ID+" has no quorum") || !strings.Contains(p.Message, "working without it") || strings.Contains(p.Message+p.Command, "recover") {
 			t.Errorf("with only its address: %+v", p)
 		}
 	})

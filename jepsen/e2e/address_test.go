@@ -147,7 +147,7 @@ func TestOneControllerOutlastsTheAddressOfItsMachine(t *testing.T) {
 	reboot(func() { address("10.9.0.2") })
 	box.shows("$RC run -d box:gpu0 -- echo it works", "it works")
 	box.shows("$RC status", "address 10.9.0.2:7400")
-	box.shows("$RC status", `set "controllers: [10.9.0.2:7400]"`)
+	box.shows("$RC status", `has "controllers: [10.9.0.2:7400]"`)
 	if out, err := far.run("$RC login 127.0.0.1:7400 --name none"); err == nil {
 		t.Errorf("a login that does not exist was changed: %s", out)
 	}
@@ -174,7 +174,7 @@ func TestOneControllerOutlastsTheAddressOfItsMachine(t *testing.T) {
 
 	t.Log("the agent beside the controller is stopped, and then its token is revoked")
 	agent.End(syscall.SIGTERM)
-	if out := box.shows("$RC status", "it also runs this controller"); strings.Contains(strings.Join(strings.Fields(out), " "), "--host box") {
+	if out := box.shows("$RC status", "It also runs this controller"); strings.Contains(strings.Join(strings.Fields(out), " "), "--host box") {
 		t.Errorf("the status advises to retire the controller's machine:\n%s", out)
 	}
 	box.must("$ADMIN token revoke box")

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/jepsen/alarmtext"
 	"rcd/wire"
 )
 
@@ -189,6 +190,7 @@ func (s *site) investigate(status wire.Status, want symptom) {
 // checkAdvice checks that an operator who follows the first suggestion of a problem does no harm.
 func (s *site) checkAdvice(p wire.Problem, want symptom) {
 	s.t.Helper()
+	alarmtext.Check(s.t, p)
 	commands, first := suggestions(p), p.Command
 	if first == "" { // any other command may be the one that the operator tries
 		first = strings.Join(append(commands, p.Message), "\n")

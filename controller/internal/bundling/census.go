@@ -171,18 +171,16 @@ func (w *watcher) step(ctx context.Context) {
 		k.c.ClearAlarm(wire.AlarmBundlesAtRisk)
 		return
 	}
-	message := filesOf(few) + " are on too few controllers"
-	if len(none) > 0 {
-		message += ": no reachable controller has " + filesOf(none) + ". Start the missing controllers. Only if they are permanently lost, kill these jobs and submit them again"
-		if slices.ContainsFunc(none, func(n need) bool { return n.serves != nil }) {
-			message += ", and set each affected service again"
-		}
-	} else if len(w.retained.none) > 0 {
-		message += ": no reachable controller has " + filesOf(w.retained.none) + ". Start the missing controllers"
-	} else {
-		message += ", so one more failure could lose them. Check that all controllers are running and have free disk space; they then copy the files automatically"
+	if len(none) == 0 {
+		none = w.retained.none
 	}
-	k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), message)
+	if len(none) > 0 {
+		k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), "job files are unavailable",
+			": no reachable controller has "+filesOf(none)+". Start the missing controllers (see docs/reference/monitoring.md)")
+		return
+	}
+	k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), "job files have too few copies",
+		": "+filesOf(few)+" are on too few controllers, so one more failure could lose them. Check that all controllers are running and have free disk space")
 }
 
 // Needed returns the number of bundles that unfinished jobs and services use. On the leader, atRisk

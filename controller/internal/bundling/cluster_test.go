@@ -22,8 +22,10 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
+	"rcd/jepsen/alarmtext"
 	"rcd/model"
 	"rcd/raftnode"
+	"rcd/wire"
 )
 
 // unit is the size of each object in these tests.
@@ -344,8 +346,9 @@ func (n *node) Spawn(f func(context.Context)) (started bool) {
 	return started
 }
 
-func (n *node) RaiseAlarm(code string, _ time.Time, message string) {
-	n.cluster.change(func() { n.alarms[code] = message })
+func (n *node) RaiseAlarm(code string, _ time.Time, title, rest string) {
+	alarmtext.CheckAlarms(n.cluster.t, wire.Alarm{Code: code, Headline: title, Message: title + rest})
+	n.cluster.change(func() { n.alarms[code] = title + rest })
 }
 
 func (n *node) ClearAlarm(code string) { n.cluster.change(func() { delete(n.alarms, code) }) }

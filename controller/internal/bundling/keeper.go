@@ -72,8 +72,8 @@ type Controller interface {
 	// Spawn runs f in a goroutine, which the controller cancels and waits for when it closes. It
 	// returns false if the controller is already closed.
 	Spawn(f func(context.Context)) bool
-	// RaiseAlarm adds an alarm, or replaces the message of the one with this code.
-	RaiseAlarm(code string, since time.Time, message string)
+	// RaiseAlarm adds an alarm, or replaces the one with this code. Its message is title + rest.
+	RaiseAlarm(code string, since time.Time, title, rest string)
 	ClearAlarm(code string)
 }
 

@@ -248,6 +248,6 @@ func (r *repairer) report(ctx context.Context, err error) {
 		k.c.ClearAlarm(wire.AlarmBundlesNotStored)
 		return
 	}
-	k.c.RaiseAlarm(wire.AlarmBundlesNotStored, k.c.Now(), fmt.Sprintf(
-		"controller %s cannot store the files of some jobs: %s. Free some disk space, or raise bundle_space", k.config.NodeID, detail(err, store.ErrNoRoom)))
+	k.c.RaiseAlarm(wire.AlarmBundlesNotStored, k.c.Now(), "controller "+k.config.NodeID+" cannot store the files of some jobs",
+		fmt.Sprintf(": %s. Free some disk space, or raise bundle_space", detail(err, store.ErrNoRoom)))
 }

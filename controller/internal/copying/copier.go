@@ -74,8 +74,8 @@ type Controller interface {
 	// Spawn runs f in a goroutine that the controller ends and waits for when it closes. It returns
 	// false if the controller is already closed.
 	Spawn(f func(context.Context)) bool
-	// RaiseAlarm adds an alarm, or replaces the message of the one with this code.
-	RaiseAlarm(code string, since time.Time, message string)
+	// RaiseAlarm adds an alarm, or replaces the one with this code. Its message is title + rest.
+	RaiseAlarm(code string, since time.Time, title, rest string)
 	ClearAlarm(code string)
 }
 
@@ -292,7 +292,7 @@ func (k *Copier) report(why string) {
 	}
 	k.log.Warn("copying of output stopped", "reason", why)
 	k.c.RaiseAlarm(wire.AlarmOutputCopies, k.c.Now(),
-		"controller "+k.node+" has stopped copying job logs, so a host failure could lose them: "+why)
+		"controller "+k.node+" has stopped copying job logs", ", so a host failure could lose them: "+why)
 }
 
 // cleanUp deletes the copies of pruned jobs and fetches damaged copies again. After a start without

@@ -61,6 +61,15 @@ func (w *Sender) WatchProblems(ctx context.Context, c Inspector) {
 type problemWatch struct {
 	began time.Time
 	seen  map[string]time.Time // when each problem was last found, by its key
+	// aspects holds the title and hosts of each announced problem, by its key.
+	aspects map[string]map[string]*aspect
+}
+
+// aspect is the title or one host of a problem that a webhook has announced.
+type aspect struct {
+	sinceMS   int64     // the cluster time at which it appeared
+	seen      time.Time // when it was last found
+	announced bool
 }
 
 // changes returns the commands that update the problems in the cluster state (stored) to match the
@@ -75,11 +84,18 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 		w.seen[p.Key()] = time.Now()
 		switch old := rows[p.Key()]; {
 		case old != nil && old.Posted:
-			continue
+			// Each disk has its own key, and a share is announced once, however many hosts mount it.
+			if isAboutDisk(old) || !w.hasNews(old, &p, found.Silent, nowMS, afterMS) {
+				continue
+			}
+			p.SeenMS = old.SeenMS
+			out = append(out, command.ProblemSet{Problem: p}) // only a change of Posted triggers a webhook
+			p.Posted = true
 		case old == nil || old.SeenMS > nowMS: // the cluster time may have been set back
 			p.SeenMS = nowMS
 		case nowMS-old.SeenMS >= afterMS, p.Code == wire.AlarmHostDisk:
 			p.SeenMS, p.Posted = old.SeenMS, true
+			w.announce(&p)
 		default:
 			continue
 		}
@@ -92,6 +108,7 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 		}
 		if w.isGone(p) {
 			delete(w.seen, p.Key())
+			delete(w.aspects, p.Key())
 			out = append(out, command.ProblemSet{Problem: *p, Ended: true})
 		}
 	}
@@ -106,9 +123,65 @@ func isUnobservable(p *model.Problem, silent map[string]bool) bool {
 	return slices.ContainsFunc(machinesOf(p), func(name string) bool { return silent[name] })
 }
 
+// aspectsOf returns the title and the hosts of a problem.
+func aspectsOf(p *model.Problem) []string { return append(p.Hosts.Names(), p.Title) }
+
+// announce records that a webhook reports p with its present title and hosts.
+func (w *problemWatch) announce(p *model.Problem) {
+	if w.aspects == nil {
+		w.aspects = map[string]map[string]*aspect{}
+	}
+	if w.aspects[p.Key()] == nil {
+		w.aspects[p.Key()] = map[string]*aspect{}
+	}
+	for _, name := range aspectsOf(p) {
+		w.aspects[p.Key()][name] = &aspect{seen: time.Now(), announced: true}
+	}
+}
+
+// hasNews tracks the title and hosts of an announced problem, so that it cannot hide a new one with
+// the same key. Once a new title or host has lasted for afterMS, it records p as announced and
+// returns true.
+func (w *problemWatch) hasNews(stored, p *model.Problem, silent map[string]bool, nowMS, afterMS int64) bool {
+	switch {
+	case w.aspects[p.Key()] != nil:
+	case stored.Title != "": // an earlier leader announced it
+		w.announce(stored)
+	default: // what it announced was not stored
+		w.announce(p)
+	}
+	known, due := w.aspects[p.Key()], false
+	for _, name := range aspectsOf(p) {
+		if known[name] == nil || known[name].sinceMS > nowMS {
+			known[name] = &aspect{sinceMS: nowMS}
+		}
+		a := known[name]
+		a.seen = time.Now()
+		if !a.announced && nowMS-a.sinceMS >= afterMS {
+			due = true
+		}
+	}
+	for name, a := range known {
+		mayBeUnobserved := silent[name] || time.Since(w.began) < rediscovery
+		if a.announced && mayBeUnobserved {
+			a.seen = time.Now()
+		}
+		if time.Since(a.seen) >= goneAfter {
+			delete(known, name)
+		}
+	}
+	if due {
+		w.announce(p)
+	}
+	return due
+}
+
 // machinesOf returns the names of the controllers and hosts that a problem concerns. For a problem
 // that was stored without its hosts, it returns every word that may be such a name.
 func machinesOf(p *model.Problem) []string {
+	if p.Code == wire.AlarmWriteOffWithheld { // it can end while some of its hosts remain unreachable
+		return nil
+	}
 	if p.Hosts != "" {
 		return p.Hosts.Names()
 	}
@@ -139,6 +212,7 @@ func problemSentence(w *model.Webhook) string {
 		if p.Title != "" {
 			return "resolved: " + p.Title
 		}
+		// The problem was stored below feature level 10.
 		condition, _, _ := strings.Cut(p.Message, "; ") // drop the advice
 		condition, _, _ = strings.Cut(condition, ". ")
 		condition, _, _ = strings.Cut(condition, ", so ") // drop the impact

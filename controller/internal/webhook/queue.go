@@ -138,8 +138,8 @@ func (d *droppedWebhooks) add(row *model.Webhook, why error) {
 	if row.Job != 0 {
 		about = model.JobID(row.Job)
 	}
-	d.leader.RaiseAlarm(wire.AlarmWebhookDropped, time.UnixMilli(d.leader.View().NowMS()), fmt.Sprintf(
-		"rc dropped %s that the receiver kept rejecting. The last one was %s about %s (%v). Check the leader's log, which lists all of them",
+	d.leader.RaiseAlarm(wire.AlarmWebhookDropped, time.UnixMilli(d.leader.View().NowMS()), "webhooks were dropped", fmt.Sprintf(
+		": the receiver kept rejecting %s, most recently %s about %s (%v). The leader's log lists all of them",
 		textfmt.Count(d.count, "webhook"), row.Kind, about, why))
 	d.quiet = time.AfterFunc(droppedAlarm, func() { d.leader.ClearAlarm(wire.AlarmWebhookDropped) })
 }

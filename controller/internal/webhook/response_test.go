@@ -41,8 +41,8 @@ func (c *chat) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func (c *chat) View() *fsm.View                    { return c.table.machine.View() }
 func (c *chat) Propose(context.Context, any) error { return nil }
-func (c *chat) RaiseAlarm(_ string, _ time.Time, message string) {
-	c.alarms = append(c.alarms, message)
+func (c *chat) RaiseAlarm(_ string, _ time.Time, title, rest string) {
+	c.alarms = append(c.alarms, title+rest)
 }
 func (c *chat) ClearAlarm(string) {}
 

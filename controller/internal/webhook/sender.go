@@ -50,8 +50,8 @@ type Leader interface {
 	View() *fsm.View
 	// Propose appends a command to the log and waits until it is applied.
 	Propose(ctx context.Context, body any) error
-	// RaiseAlarm adds an alarm, or replaces the message of the one with this code.
-	RaiseAlarm(code string, since time.Time, message string)
+	// RaiseAlarm adds an alarm, or replaces the one with this code. Its message is title + rest.
+	RaiseAlarm(code string, since time.Time, title, rest string)
 	ClearAlarm(code string)
 }
 
@@ -244,10 +244,8 @@ func raiseWebhookAlarm(c Leader, why error) {
 	if oldest == nil {
 		return
 	}
-	c.RaiseAlarm(wire.AlarmWebhooks, time.UnixMilli(oldest.AtMS), fmt.Sprintf(
-		"webhooks are not being delivered: %v. rc has queued %s, and drops the oldest beyond %d. Check the receiver and --webhook-url. "+
-			"If a chat service rejects unknown fields, set --webhook-format text, or teams for Microsoft Teams",
-		why, textfmt.Count(view.WebhookCount(), "webhook"), fsm.MaxWebhooks))
+	c.RaiseAlarm(wire.AlarmWebhooks, time.UnixMilli(oldest.AtMS), "webhooks are not being delivered", fmt.Sprintf(
+		": %v. Check the receiver, --webhook-url and --webhook-format; rc has queued %s", why, textfmt.Count(view.WebhookCount(), "webhook")))
 }
 
 // webhookID returns the ID of a webhook, which is the same for all attempts. It is not that of the event,

@@ -41,6 +41,9 @@ func redactAlarms(alarms []wire.Alarm) (out []wire.Alarm) {
 func redactStatus(s *wire.Status) {
 	for i, p := range s.Problems {
 		s.Problems[i].Message = redactMessage(p.Code, p.Message)
+		if s.Problems[i].Message == omitted { // these can repeat parts of the message
+			s.Problems[i].Headline, s.Problems[i].Subject = "", ""
+		}
 		s.Problems[i].Cause, s.Problems[i].User = "", ""
 	}
 	for i, c := range s.Changes {

@@ -41,8 +41,12 @@ func QuorumLine(s *wire.Status) string {
 	switch spare := q.Spare(); {
 	case spare >= 0 && s.Health == wire.Unavailable: // a cluster that is down tolerates nothing
 		return text
+	case s.Tolerated() > 0:
+		return text + "; the cluster tolerates " + textfmt.Count(s.Tolerated(), "failure")
+	case spare > 0 && len(s.Replaying()) == 1:
+		return text + ", but " + s.Replaying()[0] + " is still replaying its log"
 	case spare > 0:
-		return text + "; the cluster tolerates " + textfmt.Count(spare, "failure")
+		return text + ", but " + strings.Join(s.Replaying(), ", ") + " are still replaying their logs"
 	case spare == 0 && q.LostToLinks > 0:
 		return text + "; one failure can stop the cluster"
 	case spare == 0:
