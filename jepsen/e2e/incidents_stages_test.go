@@ -86,7 +86,8 @@ func (s *site) queueSweep(u colleague, size int) string {
 }
 
 func (s *site) fillDiskWithVolumes() symptom {
-	model := s.train(s.ann, "-d node2:gpu0 --profile none --sync .", "head -c 8000000 /dev/urandom >model.pt")
+	// The host would spare a model that takes less than a tenth of the disk.
+	model := s.train(s.ann, "-d node2:gpu0 --profile none --sync .", "head -c 45000000 /dev/urandom >model.pt")
 	s.ann.must("rc wait " + model)
 	s.bob.must("rc volume add runs --on node2 --outputs")
 	disk, err := room.Stat(s.Hosts[1].DataDir)
