@@ -63,6 +63,7 @@ type place struct {
 	next      time.Time
 	disk      *fileserver.Disk // the last successful measurement; nil if there is no disk to report
 	hangs     string           // the mount point, while the file system does not respond
+	device    uint64           // that of disk, but kept while an automount is skipped
 
 	// surveyedFree and surveyedLow describe the disk when the last finished survey began.
 	surveyed, surveyedLow bool
@@ -116,8 +117,7 @@ func (r *Reporter) Writers(device uint64) (users []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.places {
-		onDisk := p.disk != nil && p.disk.Device == device
-		if p.Submitter != "" && (onDisk || p.next.IsZero()) {
+		if p.Submitter != "" && (p.device == device || p.next.IsZero()) {
 			users = append(users, p.Submitter)
 		}
 	}
@@ -164,7 +164,9 @@ func (r *Reporter) startMeasurements(ctx context.Context, work *sync.WaitGroup) 
 			continue
 		}
 		p.measuring = true
-		request := fileserver.Request{User: p.User, Path: p.Dir, Background: p.rank >= r.fixed}
+		// A low share stays mounted, because its alarm would end as soon as no host reports it.
+		mayUnmount := p.rank >= r.fixed && !r.isLow(p)
+		request := fileserver.Request{User: p.User, Path: p.Dir, Background: mayUnmount}
 		work.Go(func() {
 			found, disk := r.host.Measure(ctx, request)
 			r.mu.Lock()
@@ -181,12 +183,14 @@ func (p *place) record(found fileserver.Finding, disk *fileserver.Disk, isFixed 
 	switch {
 	case found.State == fileserver.Unresponsive && found.Point != "":
 		p.hangs = found.Point
+	case found.State == fileserver.LeftAlone:
+		p.disk = nil
 	case disk == nil, disk.Mount.Personal, !found.Exists && !isFixed:
-		p.disk = nil
+		p.disk, p.device = nil, 0
 	case disk.Mount.ReadOnly && !isFixed: // jobs cannot fill it, and an image such as squashfs is always full
-		p.disk = nil
+		p.disk, p.device = nil, 0
 	default:
-		p.disk = disk
+		p.disk, p.device = disk, disk.Device
 	}
 	pause := min(pauseFactor*time.Since(began), usageEvery)
 	if p.disk == nil || p.disk.Mount.Share != "" {

@@ -29,6 +29,7 @@ type host struct {
 	copes      bool
 	hangs      bool
 	readOnly   bool
+	idle       bool // /home is automounted, and no job uses it
 	surveyTime time.Duration
 	jobs       []wire.StorageUse
 	volumes    []inventory.Use
@@ -58,6 +59,9 @@ func (h *host) Measure(_ context.Context, r fileserver.Request) (fileserver.Find
 	defer h.mu.Unlock()
 	mount, device := mounttable.Mount{Device: "8:1", Point: "/data"}, uint64(dataDisk)
 	if strings.HasPrefix(r.Path, "/home") {
+		if h.idle && r.Background {
+			return fileserver.Finding{State: fileserver.LeftAlone}, nil
+		}
 		if h.hangs {
 			return fileserver.Finding{State: fileserver.Unresponsive, Point: "/home"}, nil
 		}
@@ -178,6 +182,22 @@ func TestAShareWithoutFreeSpaceIsFullUnlessItIsReadOnly(t *testing.T) {
 		}
 		if disks := h.after(2*usageEvery, func() { h.readOnly = true }); len(disks) != 1 {
 			t.Errorf("got %+v, want only the data disk", disks)
+		}
+	})
+}
+
+func TestAnIdleHostReportsALowAutomountUntilItHasSpace(t *testing.T) {
+	withHost(t, func(t *testing.T, h *host) {
+		h.Watch(Place{Dir: "/home/datasets", Holds: []string{wire.HoldsVolumes}, Submitter: "ann"})
+		h.after(2*usageEvery, func() { h.free[homeDisk] = 150 })
+		if disks := h.after(time.Hour, func() { h.idle = true }); len(disks) != 2 || !disks[1].IsLow() {
+			t.Errorf("got %+v, want the low share", disks)
+		}
+		if disks := h.after(2*usageEvery, func() { h.free[homeDisk] = 900 }); len(disks) != 1 {
+			t.Errorf("got %+v, want only the data disk", disks)
+		}
+		if got := h.Writers(homeDisk); !slices.Equal(got, []string{"ann"}) {
+			t.Errorf("the skipped disk has the writers %q, want ann", got)
 		}
 	})
 }

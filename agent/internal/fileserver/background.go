@@ -21,10 +21,19 @@ func (m *Monitor) NoteJob() {
 	m.lastJob = time.Now()
 }
 
-func (m *Monitor) isIdle() bool {
+// noteMeasurement records that the agent keeps a file system mounted, so that background requests
+// have no reason to avoid it.
+func (m *Monitor) noteMeasurement(point string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Since(m.lastJob) > idleAfter
+	m.measured[point] = time.Now()
+}
+
+// isIdle reports whether neither a job nor the agent has recently needed the mount at a point.
+func (m *Monitor) isIdle(point string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.lastJob) > idleAfter && time.Since(m.measured[point]) > idleAfter
 }
 
 // LeavesAlone reports whether periodic work must skip a path; see Request.Background.
@@ -33,12 +42,13 @@ func (m *Monitor) LeavesAlone(ctx context.Context, user *proc.User, path string)
 	return err != nil || found.State == LeftAlone
 }
 
-// disturbsAutomounter decides from the mount table alone, because each lookup of a path restarts the
-// timeout of its automount (Linux, Documentation/filesystems/autofs.rst, "last_used").
+// disturbsAutomounter reports whether accessing a path would mount a file system, or keep an idle
+// share mounted. It reads only the mount table, because each lookup of a path restarts the timeout
+// of its automount (Linux, Documentation/filesystems/autofs.rst, "last_used").
 func (p *probe) disturbsAutomounter(path string) bool {
 	mount := p.table.Containing(path)
 	if mount.IsAutomounter() {
 		return true
 	}
-	return !mount.IsLocal() && p.table.IsAutomounted(mount) && p.isIdle()
+	return !mount.IsLocal() && p.table.IsAutomounted(mount) && p.isIdle(mount.Point)
 }

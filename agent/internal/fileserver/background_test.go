@@ -43,6 +43,10 @@ func TestBackgroundWorkLetsAutomountsExpire(t *testing.T) {
 
 		busy.Store(false)
 		time.Sleep(idleAfter + time.Minute)
+		h.wantReport("rcd_volumes_unusable=j-1:0") // an idle host does not forget a fault
+		h.must(os.Mkdir(h.path("auto/ann/typo"), 0o755))
+		time.Sleep(time.Minute)
+		h.wantReport("")
 		accesses.Store(0)
 		time.Sleep(time.Minute)
 		if n := accesses.Load(); n > 0 {
@@ -51,5 +55,11 @@ func TestBackgroundWorkLetsAutomountsExpire(t *testing.T) {
 		wantMeasured(false, "auto/ann/out", "ann/out")
 		wantMeasured(true, "automatic/out")
 		h.want("auto/ann/out", Usable)
+
+		// While a low share is measured anyway, its volumes are listed too.
+		h.Measure(t.Context(), Request{Path: h.path("auto/ann")})
+		wantMeasured(true, "auto/ann/out")
+		time.Sleep(idleAfter + time.Minute)
+		wantMeasured(false, "auto/ann/out")
 	})
 }

@@ -16,14 +16,18 @@ type Disk struct {
 }
 
 // Measure is like Check, but reports no fault, because no job needs the path now. The disk is nil if
-// the path is inaccessible, or if its file system is missing, hangs or is left alone.
+// the path is inaccessible, or if its file system is missing, hangs or is skipped (LeftAlone).
 func (m *Monitor) Measure(ctx context.Context, r Request) (Finding, *Disk) {
 	var disk atomic.Pointer[Disk] // a probe that hangs outlives this call
 	found, err := m.run(ctx, &probe{Request: r, disk: &disk})
 	if err != nil || found.State == Unmounted || found.State == Unresponsive {
 		return found, nil
 	}
-	return found, disk.Load()
+	measured := disk.Load()
+	if measured != nil && !r.Background {
+		m.noteMeasurement(measured.Mount.Point)
+	}
+	return found, measured
 }
 
 // measure stores the disk of the path, which resolve has followed as far as it exists.

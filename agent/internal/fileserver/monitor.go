@@ -47,8 +47,8 @@ type Request struct {
 	Access uint32
 	// Shared means that several hosts should have the directory, so Finding.Bare applies.
 	Shared bool
-	// Background means that nobody waits for the path. It is then LeftAlone if the access would trigger an
-	// automounter, or keep an automounted share from expiring on an idle host.
+	// Background marks periodic work that no job waits for. The path is then LeftAlone if an access
+	// would trigger an automounter, or keep an otherwise unused share from being unmounted.
 	Background bool
 }
 
@@ -95,7 +95,8 @@ type Monitor struct {
 	accesses map[string]*access   // in progress, by share
 	expected map[string]time.Time // until when a file system is expected at a mount point
 	watches  map[watchKey]*watch
-	lastJob  time.Time // see NoteJob
+	lastJob  time.Time            // see NoteJob
+	measured map[string]time.Time // by mount point, the last measurement without Request.Background
 }
 
 // New returns a monitor that passes the host's faults to report whenever they may have changed.
@@ -109,6 +110,8 @@ func New(report func(model.MountFaults)) *Monitor {
 		},
 		statfs:   func(path string) error { return unix.Statfs(path, new(unix.Statfs_t)) },
 		accesses: map[string]*access{}, expected: map[string]time.Time{}, watches: map[watchKey]*watch{},
+		measured: map[string]time.Time{},
+		lastJob:  time.Now(), // so that a restarted agent measures the shares that are still mounted
 	}
 }
 
@@ -206,14 +209,12 @@ func (m *Monitor) Run(ctx context.Context, hasJobs func() bool) {
 func (m *Monitor) recheck(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	idle := m.isIdle()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.expected, func(_ string, until time.Time) bool { return time.Now().After(until) })
+	maps.DeleteFunc(m.measured, func(_ string, at time.Time) bool { return time.Since(at) > idleAfter })
 	for key, w := range m.watches {
-		request := w.Request
-		// Only an access shows that a file server is back, and jobs may wait for that.
-		request.Background = key.isVolume && idle
+		request := w.Request // never Background: only an access shows that a fault is repaired
 		probes.Go(func() {
 			if found, err := m.probe(ctx, request); err == nil {
 				m.update(key, found)
@@ -232,7 +233,7 @@ func (m *Monitor) update(key watchKey, found Finding) {
 	w.found = found
 	repaired := found.Point == ""
 	if key.isVolume {
-		repaired = found.State == Usable || found.State == LeftAlone // the next job finds out
+		repaired = found.State == Usable
 	}
 	if repaired || time.Since(w.needed) > forgetAfter {
 		delete(m.watches, key)
