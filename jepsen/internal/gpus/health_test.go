@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"rcd/agent/probe"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -130,11 +131,15 @@ func TestAGPUReturnsByItselfWhenTheLeftoverIsGone(t *testing.T) {
 	h := Start(t, d, Options{})
 	h.WaitState("ready", "gpu0", "gpu1")
 	job := startGated(h, "--gpus", "2")
-	d.SetProcesses(0, Process{PID: job.pid, MiB: 900})
+	leftovers := map[string]string{"gpu0": "900 MiB", "gpu1": "900 MiB"}
+	if probe.SeesHostPIDs() { // in a container, a PID that the agent cannot find is use outside rc
+		d.SetProcesses(0, Process{PID: job.pid, MiB: 900})
+		leftovers["gpu0"] = fmt.Sprint("pid ", job.pid)
+	}
 	d.SetUsed(0, 900)
 	d.SetUsed(1, 900)
 	job.exit(0)
-	for device, want := range map[string]string{"gpu0": fmt.Sprint("pid ", job.pid), "gpu1": "900 MiB"} {
+	for device, want := range leftovers {
 		if reason := h.Devices()[device].QuarantineReason; !strings.Contains(reason, want) {
 			t.Errorf("%s is out of service for %q, want %q", device, reason, want)
 		}
