@@ -369,7 +369,7 @@ func refusal(n *node, resp *http.Response) error {
 	}
 	message := http.StatusText(resp.StatusCode)
 	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/plain") {
-		message = strings.TrimSpace(string(body))
+		message = strings.ToValidUTF8(strings.TrimSpace(string(body)), "\uFFFD") // see textfmt.Step
 	}
 	if resp.StatusCode == http.StatusBadRequest { // plain HTTP on a TLS port
 		code = wire.CodeBadRequest

@@ -98,7 +98,7 @@ func (a *app) report(f failure.Result, lines ...string) {
 	fmt.Fprintf(a.stderr, "%s\n", human.EscapeJSON(line))
 }
 
-// encodable returns f as it is encoded: with its steps as data, and inline in its texts.
+// encodable prepares f for JSON: it fills in Steps, and removes the step markers from the texts.
 func (a *app) encodable(f failure.Result) failure.Result {
 	for _, step := range f.NextSteps(a.verb) {
 		step.Command = a.withScope(step.Command)
@@ -107,7 +107,7 @@ func (a *app) encodable(f failure.Result) failure.Result {
 	return f.Inline()
 }
 
-// givenContext returns the value of --context, or "" if there is none that works.
+// givenContext returns the value of --context, or "" if it is absent or could not be loaded.
 func (a *app) givenContext() string {
 	if a.line == nil || a.conf.Err != nil {
 		return ""

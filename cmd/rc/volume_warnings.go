@@ -52,7 +52,7 @@ func (a *app) inventory(c *client.Client, host string, timeout time.Duration) ([
 	return nil, errNoInventory
 }
 
-// whyUnlisted returns why inventory has failed. It omits the advice to retry or to log in, which would
+// whyUnlisted describes an error from app.inventory. It omits the advice to retry or to log in, which would
 // seem to apply to the whole command.
 func whyUnlisted(err error) string {
 	if errors.Is(err, client.ErrForbidden) {

@@ -17,6 +17,7 @@ func plainLines(log string) (lines []string) {
 		line = strings.TrimRight(line, " \r\n")
 		line = line[strings.LastIndexByte(line, '\r')+1:]
 		line = patterns().escape.ReplaceAllString(line[:min(len(line), lineBytes)], "")
+		line = strings.ReplaceAll(line, "\x00", "") // so that a hint that quotes it has no textfmt.Step
 		lines = append(lines, strings.TrimRight(line, " "))
 	}
 	return lines

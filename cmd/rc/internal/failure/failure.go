@@ -107,9 +107,10 @@ type Result struct {
 	RequestID string `json:"request_id"`
 	// Steps is set just before r is encoded; see NextSteps.
 	Steps []Step `json:"steps,omitempty"`
-	// Next is text with marked steps that Message and Hint lack or have only inline.
+	// Next contains more steps, each preceded by textfmt.Step. It keeps those whose markers were
+	// removed from Message or Hint.
 	Next string `json:"-"`
-	// suggested has the marked steps for the kind of error.
+	// suggested has general steps for this kind of error, which apply if there are no others.
 	suggested string
 
 	// Advice is how a job of rc run that has not started could start sooner.

@@ -23,8 +23,8 @@ type Step struct {
 
 // StepsOf returns the steps that textfmt.Step marks in the texts, in order, omitting repeated commands.
 //
-// Only the first colon of a step can start a command, and only if no quote precedes it. A label can
-// therefore contain foreign text, such as a file name, provided that %q or textfmt.ShellWord quotes it.
+// Only the first colon of a step can start a command, and only if no quote precedes it. Untrusted
+// text in a label, such as a file name, must therefore be quoted with %q or textfmt.ShellWord.
 func StepsOf(texts ...string) []Step {
 	var steps []Step
 	for _, text := range texts {
@@ -73,16 +73,18 @@ type stepSyntax struct {
 	line        *regexp.Regexp // a list of simple commands
 	quoted      *regexp.Regexp
 	placeholder *regexp.Regexp // a word that the reader must replace
-	punctuation *regexp.Regexp // of a sentence that continues after a command
+	punctuation *regexp.Regexp // shows that a sentence continues after a command
+	second      *regexp.Regexp // a second labeled command, which shows that the first is part of the label
 	tool        *regexp.Regexp
 }
 
 // syntax is compiled on first use, because most runs of rc need no steps.
 var syntax = sync.OnceValue(func() stepSyntax {
 	const (
-		quoted = `'[^']*'|\\'`
-		word   = `(?:[\pL\p{Nd}_+=.,:/@%~-]|` + quoted + `)+`
-		simple = `(?:rc|rm|mv|mkdir|echo|printf|git|diff)(?: >>| ` + word + `)+`
+		quoted  = `'[^']*'|\\'`
+		word    = `(?:[\pL\p{Nd}_+=.,:/@%~-]|` + quoted + `)+`
+		program = `(?:rc|rm|mv|mkdir|echo|printf|git|diff)`
+		simple  = program + `(?: >>| ` + word + `)+`
 	)
 	return stepSyntax{
 		simple:      regexp.MustCompile(simple),
@@ -90,15 +92,17 @@ var syntax = sync.OnceValue(func() stepSyntax {
 		quoted:      regexp.MustCompile(quoted),
 		placeholder: regexp.MustCompile(`[ :=/](?:CODE|COMMAND|DIR|FILE|HOST|ID|JOB|NAME|NEW_DIR|PATH|TEXT|TIME|USER)(?:[ :/;]|$)|\.\.\.`),
 		punctuation: regexp.MustCompile(`[^ .:/][.,](?: |$)`),
+		second:      regexp.MustCompile(`: ` + program + ` `),
 		tool:        regexp.MustCompile(`^[a-z]+$`),
 	}
 })
 
-// isRunnable reports whether text is a complete command line. In doubt, it is not.
+// isRunnable reports whether text is a complete command line. If in doubt, it returns false.
 func isRunnable(text string) bool {
 	s := syntax()
 	unquoted := s.quoted.ReplaceAllString(text, "x")
-	return s.line.MatchString(text) && !s.placeholder.MatchString(unquoted) && !s.punctuation.MatchString(unquoted)
+	isProse := s.punctuation.MatchString(unquoted) || s.second.MatchString(unquoted)
+	return s.line.MatchString(text) && !isProse && !s.placeholder.MatchString(unquoted)
 }
 
 // InContext returns the step with --context in each of its rc commands, so that they address the same

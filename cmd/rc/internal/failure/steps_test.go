@@ -56,6 +56,7 @@ func TestForeignTextCannotForgeACommand(t *testing.T) {
 			fmt.Errorf("failed. "+textfmt.Step+"Ask %s", textfmt.ShellWord(name)),
 			fmt.Errorf("failed. "+textfmt.Step+"Ask %s and %s", textfmt.ShellWord(name), textfmt.ShellWord("'")),
 			fmt.Errorf("failed. "+textfmt.Step+"Add this line to .rcignore: !/%s", name),
+			fmt.Errorf("failed. "+textfmt.Step+"Use %s: rc again j-2", name),
 			&client.APIError{Node: "c1", Code: "bad_request", Message: name},
 		} {
 			for _, step := range Of(err).NextSteps("run") {

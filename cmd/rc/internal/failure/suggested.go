@@ -90,15 +90,15 @@ func suggested(err error, code string) string {
 		switch {
 		case outage.Replaying():
 			return textfmt.Steps("Show the progress: rc status")
-		case stepsByCode[code] == nil: // no command of rc would work
+		case stepsByCode[code] == nil: // no controller responds, so no rc command would help
 			return textfmt.Steps(outage.Hint())
 		}
 	}
 	return textfmt.Steps(stepsByCode[code]...)
 }
 
-// NextSteps returns the steps of r, which is a result of the command verb, such as "service stop". The
-// steps that the message or the hint marks replace the general ones.
+// NextSteps returns the steps that are marked in r's texts or, if there are none, general steps for
+// its kind of error. verb is the command that produced r, such as "service stop".
 func (r Result) NextSteps(verb string) []Step {
 	steps := StepsOf(r.Message, r.Hint, r.Next)
 	if len(steps) > 0 {
@@ -115,7 +115,7 @@ func (r Result) NextSteps(verb string) []Step {
 	return StepsOf(textfmt.Steps(lists...))
 }
 
-// Suggesting returns r with one more general step.
+// Suggesting returns r with another general step; see NextSteps.
 func (r Result) Suggesting(step string) Result {
 	r.suggested += textfmt.Steps(step)
 	return r

@@ -160,14 +160,14 @@ func andMore(first string, count int) string {
 	return fmt.Sprintf("%s and %d more", first, count-1)
 }
 
-// CompareSteps returns marked steps that compare the first local files that were kept with the job's
-// versions.
+// CompareSteps returns a marked step for each of the first few conflicts. Its command compares the
+// local file with the job's version.
 func (r *Report) CompareSteps() (steps string) {
 	word := func(name string) string {
 		return textfmt.ShellWord(filepath.Join(r.Directory, filepath.FromSlash(name)))
 	}
 	for _, b := range r.Beside[:min(len(r.Beside), maxNamed)] {
-		steps += textfmt.Step + "Compare your file with the version from the job: diff -ruN " + word(b.Path) + " " + word(b.As)
+		steps += textfmt.Step + "Compare your file with the version from the job: diff -ruN -- " + word(b.Path) + " " + word(b.As)
 	}
 	return steps
 }

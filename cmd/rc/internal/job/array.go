@@ -39,7 +39,7 @@ func (r *Tracker) send(ctx context.Context, o client.SubmitOptions) (_ *wire.Job
 // undoArray is undoSubmit for an array whose submit has an unknown outcome.
 func (r *Tracker) undoArray(ctx context.Context, o client.SubmitOptions, why string, code int) error {
 	if _, err := r.send(ctx, o); err != nil || r.Array == nil {
-		return r.abort(code, fmt.Sprintf("%sthe array may have been submitted. "+textfmt.Step+"Check: rc jobs --submitter %s", why, r.Submitter))
+		return r.abort(code, fmt.Sprintf("%sthe array may have been submitted. "+textfmt.Step+"Check: rc jobs --submitter %s", why, textfmt.ShellWord(r.Submitter)))
 	}
 	return r.abort(code, why+r.StopArray(ctx, r.Array.ID))
 }

@@ -262,7 +262,7 @@ func (r *Tracker) undoSubmit(o client.SubmitOptions, err error, why string, code
 	case r.Job != nil:
 		said = append(said, fmt.Sprintf("%sjob %s may be queued or running. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %s", why, r.Job.ID, r.FollowCommand(), r.Job.ID))
 	default:
-		said = append(said, fmt.Sprintf("%sthe job may have been submitted. "+textfmt.Step+"Check: rc jobs --submitter %s", why, r.Submitter))
+		said = append(said, fmt.Sprintf("%sthe job may have been submitted. "+textfmt.Step+"Check: rc jobs --submitter %s", why, textfmt.ShellWord(r.Submitter)))
 	}
 	return r.abort(code, said...)
 }
