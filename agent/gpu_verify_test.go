@@ -139,5 +139,5 @@ func TestADriverThatHangsBlocksNeitherTheAgentNorAJob(t *testing.T) {
 	}
 }
 
-// The mock driver lists PIDs of the tests' own namespace, also if they run in a container.
+// The agent can find the PIDs that the mock driver lists, even if the tests run in a container.
 func init() { probe.SeesHostPIDs = func() bool { return true } }

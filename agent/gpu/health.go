@@ -55,7 +55,7 @@ type Health struct {
 	// HasCommand reports whether a job that is no hold runs on a simulated device. nil: none does.
 	HasCommand func(device string) bool
 
-	seesHostPIDs bool // tests replace it
+	seesHostPIDs bool // probe.SeesHostPIDs, unless a test overrides it
 
 	changed   chan struct{} // capacity 1; see saveSoon
 	saving    sync.Mutex    // guards the file and saveFails; locked before mu

@@ -38,7 +38,8 @@ type lease struct {
 	Exact bool   `cbor:"8,keyasint"`
 	// Listed: a read has had the list of processes.
 	Listed bool `cbor:"9,keyasint"`
-	// Accounted: no job of the lease has ended that could have left a process behind. See JobEnded.
+	// Accounted: each job of the lease that has ended is known to have left no process. JobEnded
+	// clears it, but only in a PID namespace.
 	Accounted bool `cbor:"10,keyasint"`
 }
 

@@ -40,8 +40,9 @@ func (h *Health) JobEnded(devices []string, e Ending) {
 	h.save() // a later agent may verify the lease
 }
 
-// disownUnseen counts the processes that the agent could never see as use outside rc, if they cannot be
-// those of the ended lease. It reports whether there were any.
+// disownUnseen reclassifies the GPU processes that the agent never found in its process table as
+// use outside rc, provided that no job of the lease can have left one. It reports whether there
+// were any.
 func (h *Health) disownUnseen(device string) (found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -65,8 +65,8 @@ func (h *Health) Verify(ctx context.Context, devices []string) map[string]string
 	return problems
 }
 
-// verify returns the problem of one GPU, or "". It disowns processes only after the wait, because the
-// driver also lists those of the job until it has freed their memory.
+// verify returns the problem of one GPU, or "". It waits before it calls disownUnseen, because the
+// driver keeps listing a job's ended processes until it has freed their memory.
 func (h *Health) verify(ctx context.Context, device string) (left string) {
 	within := func(limit time.Duration) string {
 		ctx, cancel := context.WithTimeout(ctx, limit)

@@ -97,7 +97,7 @@ func (f *finder) deniedHomeNotice(why error) string {
 	if why == nil || hasNone || f.Kind == model.KindCopy {
 		return ""
 	}
-	return fmt.Sprintf("rc: home directory %s is not accessible on the host (%v), so HOME is /; if it needs a Kerberos ticket, which rc does not forward, choose another with --env HOME=DIR\n", f.Home, why)
+	return fmt.Sprintf("rc: home directory %s is not accessible on the host (%v), so HOME is /; rc does not forward Kerberos tickets; to use another directory, pass --env HOME=DIR\n", f.Home, why)
 }
 
 // dangling reports whether path is a link to a missing file. In a shared home directory, the python of a

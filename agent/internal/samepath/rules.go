@@ -126,5 +126,5 @@ func (p Plan) NoticeInContainer(why error) string {
 	if !errors.Is(why, errNoRight) {
 		return p.Notice(why)
 	}
-	return fmt.Sprintf("the job cannot run at %s, because the host is a container that may not mount; to hide this warning, set mirror: false in .rc.yaml", p.Path)
+	return fmt.Sprintf("the job cannot run at %s, because the host is a container without permission to mount; to hide this warning, set mirror: false in .rc.yaml", p.Path)
 }
