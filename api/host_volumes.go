@@ -166,30 +166,21 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 		return wire.VolumeDeletion{State: wire.DeletionOldAgent, Message: msgVolumesOldAgent}, nil
 	}
 	s.Logger.Info("deleting a volume on request", "host", host, "dir", in.Dir, "by", order.Submitter, "role", c.who.Role)
-	reply, err := s.orderVolumes(ctx, v, host, order)
-	if mayHaveDeleted(reply.Deletion, err) {
-		// The deletion cannot be undone, so neither a disconnected client nor an error changes the outcome.
-		record := &command.VolumeDelete{Host: host, Dir: in.Dir, Account: in.Account, By: order.Submitter}
-		_ = s.recordVolumeDeletion(context.WithoutCancel(ctx), c, v, record) // it logs its errors
+	// Record the attempt first, so that a crash of the leader cannot hide a deletion.
+	record := &command.VolumeDelete{Host: host, Dir: in.Dir, Account: in.Account, By: order.Submitter}
+	if err := s.recordVolumeDeletion(ctx, c, v, record); err != nil {
+		return nil, err
 	}
+	reply, err := s.orderVolumes(ctx, v, host, order)
 	if errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err
 	} else if err != nil {
 		return wire.VolumeDeletion{State: wire.DeletionHostAway, Message: msgVolumesHostAway}, nil
 	}
-	return reply.Deletion, nil
-}
-
-// errNotSent marks an error of orderVolumes after which the host has not received the order.
-var errNotSent = errors.New("the order was not sent")
-
-// mayHaveDeleted reports whether an order with this outcome may have deleted files. That includes a
-// deletion that failed halfway, and one whose response was lost.
-func mayHaveDeleted(outcome wire.VolumeDeletion, err error) bool {
-	if err != nil {
-		return !errors.Is(err, errNotSent)
+	if reply.Deletion.Refused {
+		s.Logger.Info("the host refused to delete a volume", "host", host, "dir", in.Dir, "reason", reply.Deletion.Message)
 	}
-	return !outcome.Refused && outcome.State != wire.DeletionNothing
+	return reply.Deletion, nil
 }
 
 // auditClearing records that the client is about to delete files through a file transfer. The record
@@ -301,9 +292,7 @@ func (s *server) orderVolumes(ctx context.Context, v *view, host string, order w
 	// Attach expects a job, so pass a placeholder. It uses only the host to connect to and the
 	// submitter, because each user may open only a share of a host's streams.
 	conn, err := s.backend.Attach(ctx, &model.Job{Host: host, JobSpec: model.JobSpec{Submitter: order.Submitter}}, 0, wire.StreamOpen{Volumes: &order})
-	if err != nil && ctx.Err() == nil { // after a timeout, a slow host may still act on the order
-		return wire.VolumesReply{}, fmt.Errorf("%w: %w", errNotSent, err)
-	} else if err != nil {
+	if err != nil {
 		return wire.VolumesReply{}, err
 	}
 	defer func() { _ = conn.Close() }()

@@ -121,7 +121,7 @@ func TestClearingAVolumeIsAuditedAsADeletion(t *testing.T) {
 		n.refuses(wire.CodeBadRequest, "POST", auditClearPath, "rc_ann", clearingOf("../data"))
 		n.refuses(wire.CodeNotFound, "POST", "/v1/hosts/far/volumes/audit", "rc_ann", clearingOf("run7"))
 		n.wants(204, "POST", auditClearPath, "rc_ann", clearingOf("run7"))
-		wantSame(t, n.auditedAs("volume.delete"), `ann: delete files in a volume on host box: "`+annsVolume+`/run7"`)
+		wantSame(t, n.auditedAs("volume.delete"), `ann: attempt to delete files in a volume on host box: "`+annsVolume+`/run7"`)
 
 		n.wants(204, "POST", auditClearPath, adminToken, clearingOf("run8"))
 		for _, record := range auth.Table(n.config.Access).AuditRecords() {
@@ -266,14 +266,14 @@ func TestJobsRevealTheVolumesThatAHostCannotList(t *testing.T) {
 	})
 }
 
-func TestOnlyADeletionThatMayHaveRemovedFilesIsAudited(t *testing.T) {
+func TestADeletionIsAuditedAsAnAttemptWhateverItsOutcome(t *testing.T) {
 	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
 		c.auditActions()
-		for suffix, want := range map[string]bool{"-done": true, "-failed": true, "-unanswered": true, "-refused": false, "-absent": false, "-away": false} {
+		for _, suffix := range []string{"-done", "-failed", "-unanswered", "-refused", "-absent", "-away"} {
 			c.nodes["c1"].detached.Store(suffix == "-away")
 			n.wants(200, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume+suffix))
-			if got := strings.Contains(n.auditedAs("volume.delete"), suffix); got != want {
-				t.Errorf("%s: audited %t, want %t", suffix, got, want)
+			if got := n.auditedAs("volume.delete"); !strings.Contains(got, "attempt to delete volume "+annsVolume+suffix) {
+				t.Errorf("%s is missing from the audit log:\n%s", suffix, got)
 			}
 		}
 	})

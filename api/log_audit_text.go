@@ -84,7 +84,7 @@ func jobChangeText(body any) string {
 		if b.Purge {
 			return "delete the files of " + model.JobID(b.Job) + " from its hosts and the controllers"
 		}
-		return "delete the files of " + model.JobID(b.Job) + " from its hosts"
+		return "attempt to delete the files of " + model.JobID(b.Job) + " from its hosts" // a host can refuse
 	}
 	return ""
 }
@@ -148,11 +148,11 @@ func hostChangeText(body any) string {
 		return eventlog.WithReason("report a fault on "+b.Device, b.Detail)
 	case *command.DeviceRetire:
 		return "retire " + cmp.Or(b.Device, "host "+b.Host)
-	case *command.VolumeDelete:
+	case *command.VolumeDelete: // recorded before the host accepts or refuses
 		if b.Account == "" {
-			return fmt.Sprintf("delete files in a volume on host %s: %q", b.Host, b.Dir)
+			return fmt.Sprintf("attempt to delete files in a volume on host %s: %q", b.Host, b.Dir)
 		}
-		return "delete volume " + b.Dir + " on host " + b.Host
+		return "attempt to delete volume " + b.Dir + " on host " + b.Host
 	case *command.HostDrain:
 		text := "drain " + drainTarget(b)
 		switch {

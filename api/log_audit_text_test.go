@@ -87,7 +87,7 @@ func TestAVolumeDeletionIsAudited(t *testing.T) {
 		c.must(&command.JobPrune{Limit: 1})
 		remove("rc_olga")
 		remove("rc_ann")
-		const text = ": delete volume " + annsVolume + " on host box"
+		const text = ": attempt to delete volume " + annsVolume + " on host box"
 		wantSame(t, n.auditedAs("volume.delete"), "olga"+text+"\nolga"+text+"\nann"+text)
 
 		kept := 0

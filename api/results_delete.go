@@ -66,6 +66,10 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 		if purged, err = s.purge(ctx, c, ranks, by); err != nil {
 			return nil, err
 		}
+	} else if err := s.recordDeletion(ctx, v, c, &command.ResultsDelete{Job: job.Number, By: by}); errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	} else if err != nil {
+		s.Logger.Warn("the deletion is missing from the audit log", "job", job.Number, "err", err)
 	}
 	// Contact the hosts concurrently. Unreachable hosts and old agents are reported in the response
 	// and do not fail the request.
@@ -93,18 +97,11 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err
 	}
-	refused := func(h wire.HostDeletion) bool { return h.State == wire.DeletionInUse }
-	allRefused := len(out.Hosts) > 0 && len(slices.DeleteFunc(slices.Clone(out.Hosts), refused)) == 0
-	if !in.Purge && !allRefused {
-		// The deletion cannot be undone, so neither a disconnected client nor an error changes the outcome.
-		if err := s.recordDeletion(context.WithoutCancel(ctx), v, c, &command.ResultsDelete{Job: job.Number, By: by}); err != nil {
-			s.Logger.Warn("the deletion is missing from the audit log", "job", job.Number, "err", err)
-		}
-	}
 	return out, nil
 }
 
-// recordDeletion records the deletion for rc audit. Clients repeat the request until all hosts are
+// recordDeletion records an attempted deletion for rc audit. Call it before contacting the hosts, so
+// that a crash of the leader cannot hide a deletion. Clients repeat the request until all hosts are
 // done, so the request ID is derived from the job and user to avoid duplicate entries.
 func (s *server) recordDeletion(ctx context.Context, v *view, c *call, b *command.ResultsDelete) error {
 	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("d:", model.JobID(b.Job)+" "+b.By)}

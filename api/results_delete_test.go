@@ -55,6 +55,7 @@ func TestADeletionIsAuditedOnceForEachCaller(t *testing.T) {
 		c.must(&command.FeatureRaise{Level: command.LevelResultsDelete})
 		c.nodes["c1"].resultsInUse.Store(true)
 		n.wants(200, "POST", path, adminToken, `{"submitter":"refused"}`)
+		wantSame(t, n.auditedAs("results.delete"), "refused: attempt to delete the files of j-1 from its hosts")
 		c.nodes["c1"].resultsInUse.Store(false)
 		for range 2 {
 			n.wants(200, "POST", path, clientToken, `{"submitter":"ann@box"}`)
@@ -66,7 +67,7 @@ func TestADeletionIsAuditedOnceForEachCaller(t *testing.T) {
 				got = append(got, brief(change))
 			}
 		}
-		wantSame(t, got, []string{"ann@box?|client||results.delete|j-1|accepted", "root?|admin||results.delete|j-1|accepted"})
+		wantSame(t, got, []string{"refused?|admin||results.delete|j-1|accepted", "ann@box?|client||results.delete|j-1|accepted", "root?|admin||results.delete|j-1|accepted"})
 	})
 }
 
