@@ -236,7 +236,7 @@ func (v *retireCmd) Run(a *app, c *client.Client) error {
 		a.warnOfHostVolumes(c, host, inventoryTimeout)
 	}
 	if leaves {
-		a.warnOfUnstored(c, host, admin.UnstoredOptions{Retiring: v.Yes})
+		a.warnOfUnstored(c, host, admin.UnstoredOptions{ForRetire: true, Retiring: v.Yes})
 	}
 	if !v.Yes {
 		return refuse("this removes " + human.FirstOf(v.Device, v.Host) + " from the cluster and ends its jobs; add --yes to confirm")

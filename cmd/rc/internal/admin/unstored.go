@@ -29,7 +29,7 @@ const (
 type OnlyOnHost struct {
 	Host    string
 	Results []wire.UnstoredResults
-	// Unreachable is set if the host cannot tell which results it still has, or which were fetched.
+	// Unreachable is set if the host could not be asked, so Results may include deleted and fetched ones.
 	Unreachable bool
 }
 
@@ -81,6 +81,9 @@ func measured(ctx context.Context, c *client.Client, host string, u wire.Unstore
 type UnstoredOptions struct {
 	// All requests a row for each job. Otherwise, a long list or that of an unreachable host is shortened.
 	All bool
+	// ForRetire is set by rc retire, even without --yes. It names every job, because nothing lists them
+	// once the host is retired, and the only other command that does so would drain the host.
+	ForRetire bool
 	// Retiring is set if the host is about to leave the cluster, so that rc can no longer copy files.
 	Retiring bool
 }
@@ -97,9 +100,9 @@ func (h OnlyOnHost) Lines(o UnstoredOptions) []string {
 	}
 	listAll := "List: rc drain " + h.Host + " --detach -o wide"
 	summarized := h.Unreachable && !o.All
-	lines := []string{first + " " + h.summary()}
+	lines := []string{first + " " + h.summary(o.ForRetire)}
 	if !summarized {
-		lines = append([]string{first}, h.rows(o.All || o.Retiring, listAll)...)
+		lines = append([]string{first}, h.rows(o.All || o.ForRetire, listAll)...)
 	}
 	if !o.Retiring && slices.ContainsFunc(h.Results, func(u wire.UnstoredResults) bool { return u.Needed }) {
 		lines = append(lines, "unfinished jobs need some of these files, and can get them only while the agent of "+h.Host+" runs")
@@ -108,7 +111,7 @@ func (h OnlyOnHost) Lines(o UnstoredOptions) []string {
 	switch {
 	case o.Retiring:
 		advice += ". rc describe shows each job's directory"
-	case summarized:
+	case summarized && !o.ForRetire:
 		advice += ". " + listAll
 	case !h.Unreachable:
 		advice += fmt.Sprintf(". Copy: rc cp --no-clobber %s:. %[1]s", h.Results[0].JobID)
@@ -116,17 +119,20 @@ func (h OnlyOnHost) Lines(o UnstoredOptions) []string {
 	return append(lines, advice)
 }
 
-// summary lists the jobs of each owner.
-func (h OnlyOnHost) summary() string {
+// summary lists the jobs of each owner, or only the first ones unless all is set.
+func (h OnlyOnHost) summary(all bool) string {
 	byOwner := map[string][]string{}
 	for _, u := range h.Results {
 		byOwner[u.Submitter] = append(byOwner[u.Submitter], u.JobID)
 	}
 	var parts []string
 	for _, owner := range slices.Sorted(maps.Keys(byOwner)) {
-		if ids := byOwner[owner]; len(ids) == 1 {
+		switch ids := byOwner[owner]; {
+		case len(ids) == 1:
 			parts = append(parts, owner+"'s job "+ids[0])
-		} else {
+		case all:
+			parts = append(parts, owner+"'s jobs ("+strings.Join(ids, ", ")+")")
+		default:
 			parts = append(parts, owner+"'s jobs ("+FirstNames(ids)+")")
 		}
 	}

@@ -53,9 +53,13 @@ func TestAnUnreachableHostGetsOneSummaryLine(t *testing.T) {
 		dead.Results = append(dead.Results, wire.UnstoredResults{JobID: fmt.Sprint("j-", i+1), Submitter: "ann"})
 	}
 	const want = "warning: unreachable host box may have the only copy of the results of 29 jobs: ann's jobs (j-1, j-2, j-3, j-4, j-5 and 23 more), bob's job j-99"
+	if lines := dead.Lines(UnstoredOptions{}); len(lines) != 2 || lines[0] != want || strings.Contains(lines[1], "rc cp") {
+		t.Errorf("a drain: %q", lines)
+	}
 	for _, retiring := range []bool{false, true} {
-		if lines := dead.Lines(UnstoredOptions{Retiring: retiring}); len(lines) != 2 || lines[0] != want || strings.Contains(lines[1], "rc cp") {
-			t.Errorf("retiring: %t: %q", retiring, lines)
+		lines := dead.Lines(UnstoredOptions{ForRetire: true, Retiring: retiring})
+		if len(lines) != 2 || !strings.Contains(lines[0], "j-27, j-28)") || strings.Contains(lines[1], "rc drain") {
+			t.Errorf("retiring: %t: want every job, and no advice to drain: %q", retiring, lines)
 		}
 	}
 	if lines := dead.Lines(UnstoredOptions{All: true}); len(lines) != 31 {
