@@ -144,10 +144,30 @@ func (r *receiver) run(ctx context.Context) error {
 	if cause := reason(err); r.sync != nil && (cause == syscall.ENOSPC || cause == syscall.EDQUOT) {
 		err = needsSpace(cause)
 	}
+	if r.volume == nil && r.sync == nil && r.target != nil {
+		err = explainNoSpace(err, r.target.path, r.onHost)
+	}
 	r.link.close(err)
 	<-received
 	r.closeAll(errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))
 	return err
+}
+
+// explainNoSpace rewrites a write that failed on a full disk or quota, so that it names the
+// destination instead of a partial file and has a next step. It returns other errors unchanged.
+func explainNoSpace(err error, dest string, onHost bool) error {
+	cause := reason(err)
+	if rename, ok := errors.AsType[*os.LinkError](err); ok {
+		cause = rename.Err
+	}
+	if cause != syscall.ENOSPC && cause != syscall.EDQUOT {
+		return err
+	}
+	err = fmt.Errorf("cannot write to %q: %w", dest, cause)
+	if onHost {
+		return needsSpace(err)
+	}
+	return fmt.Errorf("%w; delete some of your files on this machine, and run the command again", err)
 }
 
 // closeAll closes all files. full: the disk is full, so that it must not keep what has arrived of a file.

@@ -148,6 +148,8 @@ func (d *Dirs) push(ctx context.Context, dir string, request edits.Request, in i
 		}
 		if errors.Is(err, fs.ErrPermission) || isGone(err) {
 			verdict = edits.Blocked
+		} else if errors.Is(err, unix.EDQUOT) {
+			return verdicts, fmt.Errorf("cannot write to %q: %w; delete some of your files on the host or ask an operator to raise the quota, and run the command again", f.Path, unix.EDQUOT)
 		} else if err != nil {
 			return verdicts, fmt.Errorf("%q: %w", f.Path, err)
 		}
