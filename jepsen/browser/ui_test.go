@@ -78,7 +78,8 @@ func TestUpdatesOutputAndButtonsWorkThroughRcUI(t *testing.T) {
 	b.waits("the end of the hold", "#job .state", "released")
 
 	b.do(chromedp.Navigate(b.origin + "/hosts/box"))
-	b.confirm(`#host details:has(form[action$="/drain"])`)
+	b.click(`#host a[href$="/drain"]`)
+	b.click(`form[action$="/drain"] button`)
 	b.waits("the drain in the timeline", "#timeline", "the host is drained")
 	b.confirm(`#host details:has(form[action$="/return"])`)
 	b.waits("the end of the drain", "#host .state", "ready")

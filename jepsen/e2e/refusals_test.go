@@ -104,12 +104,12 @@ func TestQueuedJobsOutlastAFullDisk(t *testing.T) {
 	c.statusHas("small's disk is full, so jobs with files cannot start", true)
 	array := c.submit("run", "-n", "--detach", "-d", "small:gpu0", "--each", "seed=1-5", "--", "true")
 	c.Eventually("the refusal of the last job", func() error {
-		if out := c.MustRC("why", "j-5"); !strings.Contains(out, "refused it") {
+		if out := c.MustRC("why", "j-5"); !strings.Contains(out, "small could not start it: ") {
 			return errors.New(out)
 		}
 		return nil
 	})
-	c.wantWords([]string{"why", "j-5"}, "small: ")
+	c.wantWords([]string{"why", "j-5"}, "no space left on device")
 	empty()
 	c.wantWords([]string{"wait", array}, "5 succeeded")
 }

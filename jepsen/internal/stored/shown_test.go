@@ -147,12 +147,17 @@ type rewording struct {
 	old     string
 }
 
-// recentRewordings restore the words of version 0.8.0.
-var recentRewordings = []rewording{
+// latestRewordings restore the words of version 0.9.0.
+var latestRewordings = []rewording{
+	{regexp.MustCompile(`^attempt to delete `), "delete "},
 	{regexp.MustCompile(`by (\S+) \(administrator\)`), "by admin override (as $1)"},
 	{regexp.MustCompile(`(killed|released|stopped) by an administrator`), "$1 by admin override"},
 	{regexp.MustCompile(`(^|; )results stored`), "${1}its results are stored"},
 	{regexp.MustCompile(`\S+ no longer keeps a copy of the results`), "only the controllers keep its results now"},
+}
+
+// recentRewordings restore the words of version 0.8.0.
+var recentRewordings = []rewording{
 	{regexp.MustCompile(`the agent on (\S+) registered`), "the agent of $1 registered"},
 	{regexp.MustCompile(`asked to (stop|requeue|save|start|wake|release|extend|change|delete) `), "requested to $1 "},
 	{regexp.MustCompile(`host (\S+) is no longer drained`), "the drain of host $1 ended"},
@@ -208,14 +213,25 @@ var rewordings = []rewording{
 
 // isRewording reports whether old programs worded a message as old.
 func isRewording(text string, old any) bool {
-	recent := reword(text, recentRewordings)
-	forms := []string{recent, reword(recent, rewordings)}
 	was, isText := old.(string)
-	return isText && (slices.Contains(forms, was) || slices.Contains(forms, resultsSubject.ReplaceAllString(was, "$1")))
+	if author := leadingAuthor.FindString(text); isText && author != "" {
+		rest := strings.TrimPrefix(text, author)
+		if strings.TrimSpace(rest) == strings.TrimSpace(strings.Replace(was, " "+author, "", 1)) {
+			return true
+		}
+	}
+	latest := reword(text, latestRewordings)
+	recent := reword(latest, recentRewordings)
+	forms := []string{latest, recent, reword(recent, rewordings)}
+	return isText && (slices.Contains(forms, was) || slices.Contains(forms, resultsSubject.ReplaceAllString(was, "$1$2")))
 }
 
+// leadingAuthor matches the author at the start of a log entry's summary. Old programs omitted it, or
+// showed it further right.
+var leadingAuthor = regexp.MustCompile(`^by=(?:"[^"]*"|\S+)`)
+
 // resultsSubject matches the name of a job before a step about its results, which rc why omits.
-var resultsSubject = regexp.MustCompile(`(^|; )(?:\S+'s job j-\d+|j-\d+ of \S+): `)
+var resultsSubject = regexp.MustCompile(`(^|; )(?:\S+'s job j-\d+|j-\d+ of \S+): ([^;]*\bresults\b)`)
 
 func reword(text string, phrases []rewording) string {
 	for _, r := range phrases {
@@ -236,6 +252,24 @@ func TestComparisonAcceptsOnlyNewFieldsAndListedChanges(t *testing.T) {
 	} {
 		if found := differences(documents(t, old), documents(t, current), "", []string{"age"}); len(found) != want {
 			t.Errorf("%s: %q, want %d differences", current, found, want)
+		}
+	}
+}
+
+func TestARewordingHidesNoOtherChange(t *testing.T) {
+	for _, c := range []struct {
+		current, old string
+		want         bool
+	}{
+		{"by=olga user=cat max=3", "user=cat max=3", true},
+		{"by=olga name=ci join", "name=ci by=olga join", true},
+		{"by=olga user=cat max=4", "user=cat max=3", false},
+		{"by=olga name=ci join", "name=ci by=ann join", false},
+		{"results stored", "ann's job j-1: its results are stored", true},
+		{"killed by bob", "ann's job j-1: killed by bob", false},
+	} {
+		if got := isRewording(c.current, c.old); got != c.want {
+			t.Errorf("%q counts as a rewording of %q: %t, want %t", c.current, c.old, got, c.want)
 		}
 	}
 }
