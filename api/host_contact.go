@@ -8,9 +8,10 @@ import (
 	"rcd/model"
 )
 
-// Heartbeats are not in the Raft log. The row of a host has the time of its registration or return,
-// and that of the last contact only if the leader that marked the host as unreachable had heard from
-// it. After a change of leader, only the memory of the controllers (ReadInfo.Contacts) has that time.
+// Heartbeats are not in the Raft log, so the stored time of a host's last contact can be far too old.
+// It is updated when the host registers or reconnects, and when a leader that has heard from the host
+// marks it as unreachable. If the leader and the host fail together, the true time survives only in
+// the memory of the other controllers (ReadInfo.Contacts).
 
 // contactPrecision is the uncertainty up to which the time of a contact counts as known.
 const contactPrecision = 5 * time.Second
@@ -31,7 +32,7 @@ func (v *view) lastContactOf(host string) (last time.Time, known bool) {
 	return last, reported || v.latestPossibleContact(agent).Sub(last) <= contactPrecision
 }
 
-// latestPossibleContact returns the time after which the lease table rules out contact with a host.
+// latestPossibleContact returns an upper bound for the time of the last contact with a host.
 func (v *view) latestPossibleContact(a *model.Agent) time.Time {
 	if !a.Silent {
 		return v.now
@@ -39,7 +40,7 @@ func (v *view) latestPossibleContact(a *model.Agent) time.Time {
 	return time.UnixMilli(v.TimeBefore(v.NowMS(), v.UptimeMS()-a.ContactUptimeMS))
 }
 
-// unreachableSince returns when the last of some hosts became unreachable, or nil if that is unknown.
+// unreachableSince returns the most recent contact with any of the hosts, or nil if that is unknown.
 func (v *view) unreachableSince(hosts ...string) *time.Time {
 	var since, possible time.Time
 	for _, host := range hosts {

@@ -177,8 +177,8 @@ func summary(cmd command.Command) string {
 	return text
 }
 
-// fieldsWithAuthor returns the fields of a command. Unless they show who requested it, they follow
-// by=NAME, which comes first because terminals cut off long lines.
+// fieldsWithAuthor returns the fields of a command, and adds by=NAME unless they already show who
+// requested it. The name comes first, because terminals cut off long lines.
 func fieldsWithAuthor(cmd command.Command) string {
 	body := reflect.ValueOf(cmd.Body).Elem()
 	if cmd.Caller.Name == "" && cmd.Caller.Role != model.RoleAdmin {
@@ -188,7 +188,7 @@ func fieldsWithAuthor(cmd command.Command) string {
 	switch b := cmd.Body.(type) {
 	case *command.JobEnqueue, *command.ServiceSet: // they have a submitter
 		return shownFields(body)
-	case *command.TokenCreate: // its own field is too far to the right
+	case *command.TokenCreate: // move its By field to the front
 		rest := *b
 		author, rest.By = cmp.Or(author, b.By), ""
 		body = reflect.ValueOf(rest)

@@ -65,7 +65,7 @@ type APIError struct {
 	// Replaying is true if the cause is a controller that is replaying its Raft log.
 	Replaying bool
 	// NeedsVersion is the first version that supports the request, such as "0.9", if the controller
-	// is too old for it and Message says no more than that.
+	// is too old for it. It is empty if Message has more specific advice.
 	NeedsVersion string
 }
 

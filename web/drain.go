@@ -16,7 +16,7 @@ import (
 const (
 	// drainVolumesTimeout exceeds the 3 s that the leader waits for a host.
 	drainVolumesTimeout = 5 * time.Second
-	// shownDrainVolumes keeps the form's button in reach.
+	// shownDrainVolumes keeps the list short, because the form is below it.
 	shownDrainVolumes = 10
 )
 
@@ -44,12 +44,12 @@ func (v *visit) confirmDrain() (any, error) {
 	case errors.Is(err, client.ErrNotFound):
 		return nil, err
 	case err != nil || len(inventory.Hosts) != 1: // the drain must remain possible
-		p.Unknown = "the cluster did not list them"
+		p.Unknown = "the controllers did not return it"
 		return p, nil
 	}
 	host := inventory.Hosts[0]
 	if host.State != wire.InventoryComplete {
-		p.Unknown = cmp.Or(host.Message, "the host did not list them")
+		p.Unknown = cmp.Or(host.Message, "the host did not return it")
 	}
 	all := drainedVolumes(host)
 	p.Volumes = all[:min(len(all), shownDrainVolumes)]

@@ -197,7 +197,7 @@ func TestEveryPageShowsItsDataAndEscapesIt(t *testing.T) {
 		"/devices":           {"box1", "XID 79"},
 		"/devices/box0:gpu0": {"vram", "Out of service: XID 79", "Return to service"},
 		"/hosts/box0":        {`href="/hosts/box0/drain"`},
-		"/hosts/box0/drain":  {"Drain box0", "may be missing here"},
+		"/hosts/box0/drain":  {"Drain box0", "may be incomplete"},
 		"/users/ann":         {"2.0", "Median wait", "1 of 4"},
 		"/usage":             {"device hours since", "Device hours per day"},
 		"/cluster":           {"unreachable", "v1-abc", "job.enqueue"},

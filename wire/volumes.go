@@ -167,7 +167,7 @@ type VolumeDisk struct {
 	Bytes     int64  `json:"bytes" cbor:"2,keyasint"`
 	FreeBytes int64  `json:"free_bytes" cbor:"3,keyasint"`
 	// Low is set if the free bytes or inodes are below the warning threshold. The threshold is a
-	// tenth of the disk, or up to a fifth for a small disk.
+	// tenth of the disk and at most 200 GiB, or up to a fifth for a small disk.
 	Low bool `json:"low,omitempty" cbor:"4,keyasint,omitempty"`
 }
 

@@ -4,5 +4,5 @@
 // A field that is already set takes precedence. The patterns match released versions, so never
 // update them when a current message is reworded. If new code needs part of a message, add a field.
 //
-// Start with oldtext.go. reword.go has the words in which stored text is shown.
+// Start with oldtext.go. reword.go rewords stored text for display.
 package oldtext

@@ -2,7 +2,7 @@ package oldtext
 
 import "strings"
 
-// override matches an administrator in a reason. A name can have a remark in parentheses.
+// override matches "by admin override (as NAME)" before the first quote. NAME can contain parentheses.
 var override = pattern(`^([^"]*?\bby )admin override(?: \(as ((?:[^()]|\([^()]*\))+)\))?`)
 
 // Reword returns stored text about the end of a job or service in the words that users see. It
@@ -28,8 +28,8 @@ func StartFailure(message string) (cause string, diskFull bool) {
 // IsSilence reports whether the reason of a quarantine is that the host was unreachable.
 func IsSilence(reason string) bool { return strings.HasPrefix(reason, "no contact with its host") }
 
-// ResultsStep shortens the journal's sentence about the results of a job for the history of that
-// job. host is the host that ran it.
+// ResultsStep shortens a journal sentence about a job's results for rc why JOB, which need not repeat
+// the job's name. host is the host that ran the job.
 func ResultsStep(sentence, job, host string) string {
 	_, what, found := strings.Cut(sentence, job+": ")
 	switch {
@@ -38,7 +38,7 @@ func ResultsStep(sentence, job, host string) string {
 	case what == "its results are stored":
 		return "results stored"
 	case what == "only the controllers keep its results now" && host != "":
-		return host + " no longer keeps a copy of the results" // it deletes them, or was retired
+		return host + " no longer keeps a copy of the results" // the host has deleted them, or was retired
 	}
 	return what
 }

@@ -33,7 +33,7 @@ func describeDisks(dir, temp string) string {
 	if err != nil || !disk.HasSize() {
 		return dir
 	}
-	text := fmt.Sprintf("%s (%s free without it)", dir, textfmt.Size(disk.Free.Bytes))
+	text := fmt.Sprintf("%s (%s free after removing the build)", dir, textfmt.Size(disk.Free.Bytes))
 	other, err := room.Stat(temp)
 	if err == nil && other.Device != disk.Device && other.Free.Bytes < disk.Free.Bytes {
 		text += fmt.Sprintf(", with temporary files in %s (%s free)", temp, textfmt.Size(other.Free.Bytes))

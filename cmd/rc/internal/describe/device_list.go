@@ -133,7 +133,7 @@ func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
 	silent := d.HeartbeatAgeSeconds > silentAfterSeconds && !d.LastContactUnknown
 	if silent && oldtext.IsSilence(d.QuarantineReason) {
 		d.QuarantineReason = "host unreachable for " + human.Age(d.HeartbeatAgeSeconds)
-		silent = false // one note says it all
+		silent = false // the reason already states the duration
 	}
 	switch {
 	case d.ReturnsByItself:
@@ -163,7 +163,7 @@ func stateNotes(d wire.DeviceView, show func(string) string) (notes []string) {
 		notes = append(notes, "reserved for "+d.ReservedFor)
 	}
 	if d.Suspect != "" {
-		notes = append(notes, "may be faulty, or the programs may be: "+show(d.Suspect)) // show cuts off the end of the cause
+		notes = append(notes, "may be faulty, or the programs may be: "+show(d.Suspect)) // the caveat comes first, because show truncates
 	}
 	if silent {
 		silence := "no contact "
