@@ -5,6 +5,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
+	"rcd/internal/nospace"
 	"rcd/internal/room"
 	"rcd/model"
 )
@@ -17,16 +18,22 @@ const (
 	fullDiskTimeout = 2 * time.Second
 
 	reasonVolumeFull = "the disk of one of its volumes was full"
+	reasonQuota      = "its output reports an exceeded disk quota"
 )
 
-// explainFullDisk names a full disk in the result and the output of a job that failed by itself. The
-// origin remains the job, because a retry would fill the next host too. The pump has ended.
+// explainFullDisk adds a full disk or an exceeded quota to the result of a job whose program failed.
+// The failure is still attributed to the job and not the host, because a retry would fill the next
+// host too. Call it after p.finish.
 func (s *supervisor) explainFullDisk(r *Result, p *pump) {
 	failed := r.End == model.EndSignaled || (r.End == model.EndExited && r.ExitCode != nil && *r.ExitCode != 0)
 	if !failed || r.Origin != model.OriginJob || r.Reason != "" || s.order.Spec.Kind != model.KindJob {
 		return
 	}
 	if r.Reason = s.findFullDisk(p); r.Reason == "" {
+		// statfs does not show a user's quota, so only the program's error message reveals it.
+		if nospace.In(string(p.tail)) == nospace.Quota {
+			r.Reason, r.DiskFull = reasonQuota, true
+		}
 		return
 	}
 	r.DiskFull = true
@@ -35,7 +42,7 @@ func (s *supervisor) explainFullDisk(r *Result, p *pump) {
 	}
 }
 
-// findFullDisk returns which of the job's disks was full, or "".
+// findFullDisk returns a message that says which of the job's disks was full, or "" if none was.
 func (s *supervisor) findFullDisk(p *pump) string {
 	spec := s.order.Spec
 	if !p.fullAt.IsZero() && time.Since(p.fullAt) < fullWithin {

@@ -20,8 +20,12 @@ import (
 // pumpChunk is the maximum size of one read: the default size of a pipe.
 const pumpChunk = 64 << 10
 
-// backlogRetryMS is how often the pump retries waiting output while the job prints nothing.
+// backlogRetryMS is how often the pump tries to store its backlog while the job prints nothing.
 const backlogRetryMS = 1000
+
+// tailSize is how much of the newest output the pump remembers, in bytes. It fits a traceback and
+// a launcher's summary.
+const tailSize = 16 << 10
 
 // pump reads the job's output and writes it to the spool. It is a single goroutine, so that the
 // output has a defined order.
@@ -36,6 +40,7 @@ type pump struct {
 	failing bool      // the last write to the spool failed
 	fullAt  time.Time // when a write last found the disk full
 	midLine bool      // the stored output does not end with a newline
+	tail    []byte    // the newest output, up to twice tailSize
 
 	began time.Time
 	last  atomic.Int64 // time of the last output, or of the end of the last pause, since began
@@ -183,7 +188,7 @@ func (p *pump) append(i int, b []byte) {
 	}
 }
 
-// appendLine adds a line of the shim's own to stderr, after finish.
+// appendLine adds a message from the shim to the job's stderr. Call it after finish.
 func (p *pump) appendLine(line string) {
 	if p.midLine {
 		line = "\n" + line
@@ -271,6 +276,7 @@ func (p *pump) write(i int, b []byte) {
 		return
 	}
 	p.hold(true) // until the next poll
+	p.remember(b)
 	if p.readers != nil {
 		p.store(spool.Stream(i+1), b)
 	} else {
@@ -283,6 +289,14 @@ func (p *pump) write(i int, b []byte) {
 		p.append(i, p.secrets[i].Next(b))
 	}
 	p.board.grow(p.writer.Length())
+}
+
+// remember appends b to p.tail.
+func (p *pump) remember(b []byte) {
+	if len(p.tail) > tailSize {
+		p.tail = p.tail[:copy(p.tail, p.tail[len(p.tail)-tailSize:])]
+	}
+	p.tail = append(p.tail, b[max(len(b)-tailSize, 0):]...)
 }
 
 // store writes output that must not be dropped. While the disk rejects it, the job is paused and

@@ -19,7 +19,7 @@ import (
 // roomSuffix is appended to the name of a record.
 const roomSuffix = ".room"
 
-// tailName names the space for the last output of a job.
+// tailName is the name of the reservation for the last output of a job.
 const tailName = "tail"
 
 // rooms are the files that are written at the end, with their reserved size in bytes. A larger
