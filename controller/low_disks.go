@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/controller/internal/webhook"
 	"rcd/fsm"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -26,8 +25,8 @@ type lowDisk struct {
 	blocksJobs bool
 }
 
-// diskStage is how urgently a low disk needs attention. Each stage is a separate alarm, so that an
-// open alarm does not hide a change for the worse.
+// diskStage is how urgently a low disk needs attention. Each stage has its own title, and a new
+// title triggers a webhook, so an open alarm does not hide a change for the worse.
 type diskStage int
 
 const (
@@ -68,7 +67,7 @@ func (c *Controller) reportLowDisks(view *fsm.View, contacts []session.Contact) 
 		alarm := d.alarm(view.Job)
 		alarm.Since = c.now(view)
 		if stageOf(d.Disk) == diskFull && c.node.DiskFull() && d.is(c.node.DiskID()) {
-			alarm.PartOf = c.config.NodeID // its disk_full alarm names the same cause
+			alarm.PartOf = c.config.NodeID // this controller's disk_full alarm reports the same disk
 		}
 		alarms[alarm.Code] = append(alarms[alarm.Code], alarm)
 	}
@@ -114,8 +113,8 @@ func lowDisks(contacts []session.Contact, state diskState) (all []*lowDisk) {
 	return all
 }
 
-// identifyDisk returns the key and the name of a host's disk. Those of a share do not depend on the
-// host. isMain is set for the disk with the job directories.
+// identifyDisk returns the key and the name of a host's disk. A share has the same key and name on
+// every host. isMain is set for the disk with the job directories.
 func identifyDisk(host string, d wire.Disk, isMain bool) (key, name string) {
 	isShare := d.Share != "" && !strings.HasPrefix(d.Share, "/dev/")
 	switch {
@@ -136,19 +135,16 @@ func (d *lowDisk) is(id string) bool { return id != "" && d.ID == id }
 // own the data, so it suggests no deletion. rc describe HOST shows the details.
 func (d *lowDisk) alarm(jobs func(uint64) *model.Job) wire.Alarm {
 	alarm := wire.Alarm{
-		Code: wire.AlarmHostDisk, Headline: d.title(), Message: d.conditionText() + d.impactText(),
+		Code: wire.AlarmHostDisk, Subject: d.key, Headline: d.title(), Message: d.conditionText() + d.impactText(),
 		Hosts: model.ListHosts(slices.Sorted(slices.Values(d.hosts))...), Command: "rc describe " + d.hosts[0],
 	}
-	switch stageOf(d.Disk) {
-	case diskLow:
-		alarm.Code, alarm.Subject = wire.AlarmDiskSpace, d.key
-	case diskFull:
-		alarm.Subject = webhook.DiskSubject(d.key, "full")
-	case diskAtRisk:
-		alarm.Subject = webhook.DiskSubject(d.key, "results at risk")
-		if !d.Cleanup.Stalled {
-			alarm.Headline = "results are at risk on " + d.name
-		}
+	switch stage := stageOf(d.Disk); {
+	case stage == diskLow:
+		alarm.Code = wire.AlarmDiskSpace
+	case stage == diskAtRisk && isFull(d.Disk):
+		alarm.Headline += ", and results are at risk"
+	case stage == diskAtRisk && !d.Cleanup.Stalled:
+		alarm.Headline = "results are at risk on " + d.name
 	}
 	if len(d.hosts) == 1 {
 		alarm.Host = d.hosts[0]
@@ -166,7 +162,7 @@ func (d *lowDisk) title() string {
 	return d.name + " is " + d.Condition()
 }
 
-// conditionText returns the title, with the free space if that is what the disk is low on.
+// conditionText returns the title, and adds the free space if the disk is low on bytes but not full.
 func (d *lowDisk) conditionText() string {
 	switch {
 	case d.Space == nil:

@@ -142,7 +142,7 @@ func TestEachDiskAndStageHasItsOwnAlarmButAShareHasOne(t *testing.T) {
 		diskAlarms(hostWith("b", nil, low, share), hostWith("a", nil, jobDisk(0))),
 	} {
 		for _, a := range alarms {
-			keys[a.Code+" "+a.Subject] = true
+			keys[a.Code+" "+a.Subject+": "+a.Headline] = true
 			if a.Subject == share.Share && !strings.Contains(a.Message, "504 of 602 MB") {
 				t.Errorf("want ann's volumes counted once: %q", a.Message)
 			}
@@ -179,5 +179,18 @@ func TestAFullDiskKeepsItsAlarmWhileItsAgentRestarts(t *testing.T) {
 	restarted := diskAlarms(session.Contact{Host: "box2", Attached: true, LowDisk: warning})[0]
 	if restarted.Subject != measured.Subject || restarted.Headline != "box2's disk is full" {
 		t.Errorf("got %+v, want the same problem as %+v", restarted, measured)
+	}
+}
+
+// Only a new title makes the webhook announce an open problem again.
+func TestEachSeriousStageOfADiskHasItsOwnTitle(t *testing.T) {
+	for want, host := range map[string]session.Contact{
+		"results are at risk on box's disk":           hostWith("box", modelAtRisk(), jobDisk(85*megabyte)),
+		"box's disk is full, and results are at risk": hostWith("box", modelAtRisk(), jobDisk(0)),
+		"box's disk is full":                          hostWith("box", nil, jobDisk(0)),
+	} {
+		if got := diskAlarms(host)[0]; got.Headline != want || got.Subject != "box" {
+			t.Errorf("got %+v, want the title %q", got, want)
+		}
 	}
 }

@@ -14,8 +14,11 @@ import (
 func TestEachChangeOfADiskForTheWorseIsAnnouncedOnce(t *testing.T) {
 	share := model.Problem{Code: wire.AlarmDiskSpace, Subject: "nas:/home", Hosts: "box far", Message: "share low"}
 	low := model.Problem{Code: wire.AlarmDiskSpace, Subject: "box /", Hosts: "box", Message: "low"}
-	risk := model.Problem{Code: wire.AlarmHostDisk, Subject: DiskSubject("box /", "results at risk"), Hosts: "box", Message: "risk"}
-	full := model.Problem{Code: wire.AlarmHostDisk, Subject: DiskSubject("box /", "full"), Hosts: "box", Message: "full"}
+	risk := model.Problem{Code: wire.AlarmHostDisk, Subject: "box /", Title: "risk", Hosts: "box", Message: "risk"}
+	full := model.Problem{Code: wire.AlarmHostDisk, Subject: "box /", Title: "full", Hosts: "box", Message: "full"}
+	ofOlderLeader := model.Problem{Code: wire.AlarmHostDisk, Message: "all disks"}
+	shareOnOneHost := share
+	shareOnOneHost.Hosts = "near"
 	found := func(problems ...model.Problem) api.Findings {
 		return api.Findings{Problems: problems, Silent: map[string]bool{"far": true}}
 	}
@@ -33,11 +36,15 @@ func TestEachChangeOfADiskForTheWorseIsAnnouncedOnce(t *testing.T) {
 			{found(share, risk), promptly, []string{"problem risk"}},
 			{found(share, low), time.Minute, nil}, {found(share, risk), time.Minute, nil}, // no flapping
 			{found(share, full), promptly, []string{"problem full"}},
-			{found(share, full), long, nil}, // the earlier stages are not resolved
+			{found(share, risk), time.Minute, nil}, {found(share, full), time.Minute, nil},
+			{found(shareOnOneHost, full), long, nil}, // the earlier stages are not resolved
 			{api.Findings{Silent: map[string]bool{"box": true, "far": true}}, long, nil},
-			{found(low), long, []string{"resolved full", "resolved risk", "resolved share low"}},
+			{found(low), long, []string{"resolved full", "resolved share low"}},
 			{found(risk), promptly, []string{"problem risk"}},
 			{found(), long, []string{"resolved low", "resolved risk"}},
+			{found(ofOlderLeader), long, []string{"problem all disks"}},
+			{found(low), long, []string{"problem low"}}, // an upgrade resolves nothing
+			{found(), long, []string{"resolved all disks", "resolved low"}},
 		} {
 			last := table.last
 			for range step.lasts / problemsEvery {

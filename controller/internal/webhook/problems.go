@@ -84,8 +84,7 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 		w.seen[p.Key()] = time.Now()
 		switch old := rows[p.Key()]; {
 		case old != nil && old.Posted:
-			// Each disk has its own key, and a share is announced once, however many hosts mount it.
-			if isAboutDisk(old) || !w.hasNews(old, &p, found.Silent, nowMS, afterMS) {
+			if p.Code == wire.AlarmDiskSpace || !w.hasNews(old, &p, found.Silent, nowMS, afterMS) {
 				continue
 			}
 			p.SeenMS = old.SeenMS
@@ -123,10 +122,15 @@ func isUnobservable(p *model.Problem, silent map[string]bool) bool {
 	return slices.ContainsFunc(machinesOf(p), func(name string) bool { return silent[name] })
 }
 
-// aspectsOf returns the title and the hosts of a problem.
-func aspectsOf(p *model.Problem) []string { return append(p.Hosts.Names(), p.Title) }
+// aspectsOf returns the parts of a problem whose change calls for another webhook.
+func aspectsOf(p *model.Problem) []string {
+	if isAboutDisk(p) { // a share is announced once, however many hosts mount it
+		return []string{p.Title}
+	}
+	return append(p.Hosts.Names(), p.Title)
+}
 
-// announce records that a webhook reports p with its present title and hosts.
+// announce records that a webhook has reported p with its current title and hosts.
 func (w *problemWatch) announce(p *model.Problem) {
 	if w.aspects == nil {
 		w.aspects = map[string]map[string]*aspect{}
@@ -147,8 +151,12 @@ func (w *problemWatch) hasNews(stored, p *model.Problem, silent map[string]bool,
 	case w.aspects[p.Key()] != nil:
 	case stored.Title != "": // an earlier leader announced it
 		w.announce(stored)
-	default: // what it announced was not stored
+	default: // the announced title and hosts were not stored, so assume the current ones
 		w.announce(p)
+	}
+	rememberFor := goneAfter
+	if isAboutDisk(p) {
+		afterMS, rememberFor = 1, diskGoneAfter // 1: at the next check
 	}
 	known, due := w.aspects[p.Key()], false
 	for _, name := range aspectsOf(p) {
@@ -166,7 +174,7 @@ func (w *problemWatch) hasNews(stored, p *model.Problem, silent map[string]bool,
 		if a.announced && mayBeUnobserved {
 			a.seen = time.Now()
 		}
-		if time.Since(a.seen) >= goneAfter {
+		if time.Since(a.seen) >= rememberFor {
 			delete(known, name)
 		}
 	}
