@@ -139,7 +139,8 @@ func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, pee
 	out.Problems = append(out.Problems, v.restoreProblem()...)
 }
 
-// stated returns p with a title, and with the message title + rest. A message has one cause and at
+// stated returns p with the given title, and with a message that is title followed by rest.
+// A message has one cause and at
 // most two sentences, and leaves the recommended command to p.Command. The title must not contain
 // figures that change while the problem lasts, because each new title triggers a webhook.
 func stated(p wire.Problem, title, rest string) wire.Problem {

@@ -71,7 +71,7 @@ func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 	switch {
 	case p.Halted != "":
 		problem.Code, problem.Command = "controller_halted", "rc raft status --node "+p.ID
-		cause, _, _ := strings.Cut(p.Halted, ". ") // the stored reason goes on with steps, which the command shows
+		cause, _, _ := strings.Cut(p.Halted, ". ") // omit the repair steps, which problem.Command shows
 		problem = stated(problem, name+" has halted", ": "+cause+". To repair it, see "+repairGuide)
 		removeWhen = "To replace " + p.ID + ", after you have stopped it"
 	case p.OtherCluster:

@@ -33,7 +33,7 @@ func newAlarm(code string, since time.Time, title, rest string, hosts ...string)
 	return wire.Alarm{Code: code, Since: since.UTC(), Headline: title, Message: title + rest, Hosts: model.ListHosts(hosts...)}
 }
 
-// raise puts a new alarm. If there is one with the same code, its start time is kept.
+// raise adds an alarm. If it replaces one with the same code, it keeps that start time.
 func (a *alarms) raise(code string, since time.Time, title, rest string, hosts ...string) {
 	a.put(newAlarm(code, since, title, rest, hosts...))
 }
@@ -92,6 +92,7 @@ func (a *alarms) list() []wire.Alarm {
 func (c *Controller) allAlarms() []wire.Alarm {
 	c.alarms.beganBy(c.now(c.machine.View()))
 	list := c.alarms.list()
+	groupByFullDisk(list, c.config.NodeID)
 	if alarm, ok := massSilenceAlarm(c.machine.View()); ok {
 		list = append(list, alarm)
 	}

@@ -68,6 +68,19 @@ func (c *Controller) fullDiskAlarm(since time.Time) wire.Alarm {
 	return alarm
 }
 
+// groupByFullDisk marks the alarms that result from a controller's full disk as parts of its
+// disk_full alarm, if that is among them, so that rc status shows a single problem.
+func groupByFullDisk(alarms []wire.Alarm, controller string) {
+	if !slices.ContainsFunc(alarms, func(a wire.Alarm) bool { return a.Code == wire.AlarmDiskFull }) {
+		return
+	}
+	for i, a := range alarms {
+		if a.Code == wire.AlarmOutputCopies || a.Code == wire.AlarmBundlesNotStored {
+			alarms[i].PartOf = controller
+		}
+	}
+}
+
 // fullDiskTextFor returns the message that rejects a job of the user reader. Unlike the alarm, it
 // says who can free space, and how.
 func (c *Controller) fullDiskTextFor(reader string) string {

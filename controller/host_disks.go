@@ -23,7 +23,7 @@ type diskState interface {
 	Inabilities(host string) []model.Inability
 }
 
-// storageOf returns the disks of those of the hosts that are connected to this controller.
+// storageOf returns the disks of the given hosts, omitting hosts not connected to this controller.
 func (c *Controller) storageOf(hosts []string) map[string]*wire.StorageReport {
 	if len(hosts) == 0 {
 		return nil
@@ -77,7 +77,7 @@ func reportedDisks(h session.Contact) []wire.Disk {
 }
 
 // correctedSpace returns a copy of a disk's space, with the current thresholds applied. Agents up
-// to 0.9.0 call a disk low however much a tenth of it is, and never call it full.
+// to 0.9.0 report any disk with under 10% free as low, even a huge one, and never as full.
 func correctedSpace(d wire.Disk) *wire.DiskSpace {
 	if d.Space == nil || d.Space.Bytes <= 0 { // in those agents, the size of s3fs overflows
 		return nil
@@ -136,8 +136,8 @@ func refusesFiles(state diskState, host string) bool {
 
 func holdsResults(d wire.Disk) bool { return slices.Contains(d.Holds, wire.HoldsResults) }
 
-// markFull marks the disk that makes a host refuse jobs with files. A host does so slightly before
-// it measures the disk as full, and until some more space is free.
+// markFull sets Full on the disk that makes a host refuse jobs with files. A host starts refusing
+// slightly before it measures the disk as full, and continues until some more space is free.
 func markFull(disks []wire.Disk) {
 	var fullest *wire.DiskSpace
 	for _, d := range disks {

@@ -1,11 +1,15 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"rcd/wire"
 )
 
 func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.T) {
@@ -38,6 +42,19 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 
 	c.onHost(c.Agent, "touch /dev/shm/fill")
 	c.refusedSubmit("is full")
+	c.Eventually("one alarm for the full machine", func() error {
+		out, _, _ := c.exitOf("", "status", "-o", "json")
+		var status wire.Status
+		if err := json.Unmarshal([]byte(out), &status); err != nil {
+			return err
+		}
+		alarms := slices.DeleteFunc(status.OwnProblems(), wire.Problem.Minor)
+		if len(alarms) != 1 || !strings.Contains(alarms[0].Message, "ann's volumes use") {
+			return fmt.Errorf("got %+v", alarms)
+		}
+		return nil
+	})
+	c.statusHas("is full", true)
 	c.Nodes[0].End(syscall.SIGKILL)
 	c.Nodes[0].Start(t)
 	restartAgent()
