@@ -168,7 +168,7 @@ func volumeUserOf(configured map[string]config.Account, account string) func(str
 func (a *agent) volumeSpace(ctx context.Context, disk room.Disk, submitters []string) workdir.VolumeSpace {
 	accounts := a.volumeAccounts(wire.VolumesOrder{AllUsers: true, Users: submitters})
 	sizes, complete := a.inventory.CurrentSizes(ctx, accounts, disk)
-	space := workdir.VolumeSpace{ByUser: map[string]room.Space{}, Unmeasured: a.disks.Writers(disk.Device), Incomplete: !complete}
+	space := workdir.VolumeSpace{ByUser: map[string]room.Space{}, Unmeasured: a.disks.Writers(disk), Incomplete: !complete}
 	for _, v := range sizes {
 		space.ByUser[v.User] = space.ByUser[v.User].Plus(v.Size)
 		if !v.Known {

@@ -125,9 +125,9 @@ func (r *reserve) keep() error {
 	return nil
 }
 
-// leavesLastBytes reports whether a top-up must wait, although only left of the wanted bytes are
-// preallocated. An agent on the same disk frees a little space to run rc volume clear, which would
-// fail if the next write to the log took that space. With no free space, root may still allocate.
+// leavesLastBytes reports whether to postpone extending the reserve, which has left bytes and should
+// have wanted bytes. An agent on a full disk frees a little space to run rc volume clear, and the
+// reserve must not take it. If free is 0, extending is worth a try, since root may have extra blocks.
 func leavesLastBytes(free, left, wanted int64) bool {
 	return free > 0 && free < 2*lowDiskBytes && left >= wanted/2
 }

@@ -17,7 +17,7 @@ const ReservedSize = 32 << 10
 type Backlog struct {
 	writer  *Writer
 	records []Record // oldest first, without offsets
-	size    int      // of records in a segment
+	size    int      // the bytes that records would take in a segment
 }
 
 // NewBacklog returns an empty Backlog. Nothing else may append to w while output is waiting.
@@ -63,7 +63,7 @@ func (b *Backlog) Flush() error {
 // Finish stores the waiting output. If the disk is still full, it overwrites reserved, a file of
 // ReservedSize on the same file system, and moves it into the spool. After an error, the output is a Gap.
 func (b *Backlog) Finish(reserved string) error {
-	b.writer.failedAt = time.Time{} // there is no later attempt
+	b.writer.failedAt = time.Time{} // skip the retry pause, because this is the last attempt
 	if b.Flush() == nil {
 		return nil
 	}

@@ -257,7 +257,8 @@ func (w *Writer) openSegment(ms int64) error {
 	return nil
 }
 
-// digestState returns the state for a segment header, without which the digest is not known after a crash.
+// digestState returns the hash state to store in a segment header. It lets the output's digest be
+// recovered after a crash.
 func (w *Writer) digestState() (state []byte) {
 	if known, ok := w.digest.(encoding.BinaryMarshaler); ok {
 		state, _ = known.MarshalBinary()

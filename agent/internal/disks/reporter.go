@@ -26,9 +26,6 @@ const (
 	// pauseFactor is how many times longer than a measurement or a survey the pause after it is at least, up
 	// to usageEvery. That keeps a host with hundreds of file systems or many job directories from spinning.
 	pauseFactor = 20
-	// Watch remembers the last maxWatched directories, each for watchFor.
-	maxWatched = 32
-	watchFor   = 7 * 24 * time.Hour
 )
 
 // Host is what a Reporter needs from the agent. Only Copes must not block.
@@ -49,7 +46,7 @@ type Place struct {
 	User  *proc.User // nil for the agent's own user
 	Dir   string     // absolute
 	Holds []string   // see wire.Disk
-	// Submitter is the user whose job last wrote to a watched directory.
+	// Submitter is the user whose job could write to a watched directory.
 	Submitter string
 }
 
@@ -89,6 +86,9 @@ type Reporter struct {
 	// The next survey starts between earliest and latest.
 	earliest, latest time.Time
 	last             *wire.StorageReport
+	// file stores the watched directories, unless it is "". unsaved is set while it is outdated.
+	file    string
+	unsaved bool
 }
 
 // New returns a reporter for the places that the host always has, which are reported first.
@@ -98,30 +98,6 @@ func New(host Host, fixed []Place) *Reporter {
 		r.places["fixed "+p.Dir] = &place{Place: p, rank: i}
 	}
 	return r
-}
-
-// Watch adds the disk of a directory that the volume inventory does not cover. It does not block.
-func (r *Reporter) Watch(p Place) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.setPlace("watched "+p.Dir, p).expires = time.Now().Add(watchFor)
-	keys := slices.DeleteFunc(slices.Collect(maps.Keys(r.places)), func(key string) bool { return r.places[key].expires.IsZero() })
-	if len(keys) > maxWatched {
-		delete(r.places, slices.MinFunc(keys, func(a, b string) int { return r.places[a].expires.Compare(r.places[b].expires) }))
-	}
-}
-
-// Writers returns the Submitter of each watched directory that is on a disk, or may be because it has
-// not been measured yet. It does not block.
-func (r *Reporter) Writers(device uint64) (users []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range r.places {
-		if p.Submitter != "" && (p.device == device || p.next.IsZero()) {
-			users = append(users, p.Submitter)
-		}
-	}
-	return users
 }
 
 // Refresh requests a survey soon, because the usage may have changed. It does not block.
@@ -144,6 +120,7 @@ func (r *Reporter) setPlace(key string, p Place) *place {
 func (r *Reporter) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
+	work.Go(func() { r.keepSaved(ctx) })
 	for {
 		r.startMeasurements(ctx, &work)
 		select {
@@ -158,7 +135,7 @@ func (r *Reporter) startMeasurements(ctx context.Context, work *sync.WaitGroup) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(r.places, func(_ string, p *place) bool { return !p.expires.IsZero() && now.After(p.expires) })
+	r.expireWatched(now)
 	for _, p := range r.places {
 		if p.measuring || now.Before(p.next) {
 			continue

@@ -196,7 +196,7 @@ func TestAnIdleHostReportsALowAutomountUntilItHasSpace(t *testing.T) {
 		if disks := h.after(2*usageEvery, func() { h.free[homeDisk] = 900 }); len(disks) != 1 {
 			t.Errorf("got %+v, want only the data disk", disks)
 		}
-		if got := h.Writers(homeDisk); !slices.Equal(got, []string{"ann"}) {
+		if got := h.Writers(room.Disk{Device: homeDisk}); !slices.Equal(got, []string{"ann"}) {
 			t.Errorf("the skipped disk has the writers %q, want ann", got)
 		}
 	})

@@ -19,9 +19,9 @@ type CurrentSize struct {
 	Known bool
 }
 
-// CurrentSizes measures the volumes on a disk, in the watched accounts and in more. It never returns a
-// cached size, because a volume can fill a disk within seconds, and it waits only briefly. complete is
-// false if an account could not be listed.
+// CurrentSizes measures the volumes on a disk that belong to the watched accounts or to the accounts
+// in more. It waits only briefly, and never returns a cached size, because a volume can fill a disk
+// within seconds. complete is false if an account's volumes could not be listed.
 func (inv *Inventory) CurrentSizes(ctx context.Context, more []Account, disk room.Disk) (sizes []CurrentSize, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, respondWithin)
 	defer cancel()
@@ -51,10 +51,10 @@ func (inv *Inventory) currentSizesOf(ctx context.Context, account string, l list
 	var entries []*measurement
 	var walks []<-chan struct{}
 	for i, v := range l.volumes {
-		if v.Disk != "" && !sharesSpace(disk, l.devices[v.Disk], l.disks[v.Disk].FreeBytes) {
+		if v.Disk != "" && !SharesSpace(disk, l.devices[v.Disk], l.disks[v.Disk].FreeBytes) {
 			continue
 		}
-		// A walk that outlasts the wait is of no use here, so it keeps its usual pause.
+		// Repeat only quick walks at once. A slow one would not finish in time anyway.
 		m, done := inv.measureAgain(account, l.home, l.found[i], sizesWithin)
 		sizes = append(sizes, CurrentSize{User: v.Owner})
 		entries = append(entries, m)
@@ -71,9 +71,9 @@ func (inv *Inventory) currentSizesOf(ctx context.Context, account string, l list
 	return sizes
 }
 
-// sharesSpace reports whether a device takes its space from disk. Each btrfs subvolume and ZFS dataset
+// SharesSpace reports whether a device takes its space from disk. Each btrfs subvolume and ZFS dataset
 // has its own device number, with the major number 0, but those of one pool report the same free space.
-func sharesSpace(disk room.Disk, device uint64, freeBytes int64) bool {
+func SharesSpace(disk room.Disk, device uint64, freeBytes int64) bool {
 	const toleranceShare = 100 // the two measurements are not simultaneous
 	if device == disk.Device {
 		return true

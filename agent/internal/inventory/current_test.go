@@ -51,10 +51,10 @@ func TestCurrentSizesAreNeverCached(t *testing.T) {
 
 func TestSubvolumesOfOnePoolShareTheirSpace(t *testing.T) {
 	pool := room.Disk{Device: unix.Mkdev(0, 30), Size: room.Space{Bytes: 1000}, Free: room.Space{Bytes: 20}}
-	if !sharesSpace(pool, unix.Mkdev(0, 31), 19) {
+	if !SharesSpace(pool, unix.Mkdev(0, 31), 19) {
 		t.Error("a subvolume counts as another disk")
 	}
-	if sharesSpace(pool, unix.Mkdev(0, 31), 500) || sharesSpace(pool, unix.Mkdev(8, 1), 20) {
+	if SharesSpace(pool, unix.Mkdev(0, 31), 500) || SharesSpace(pool, unix.Mkdev(8, 1), 20) {
 		t.Error("another disk counts as the same")
 	}
 }

@@ -29,7 +29,7 @@ const (
 	sizesWithin = 500 * time.Millisecond
 	// maxCalls limits the concurrent listings of one account, and separately its walks.
 	maxCalls = 4
-	// maxListed limits the volumes of one account. The extra one shows that a listing is incomplete.
+	// maxListed is the most volumes listed for one account. Reaching it means that there may be more.
 	maxListed = wire.MaxHostVolumes + 1
 )
 

@@ -30,7 +30,7 @@ func (inv *Inventory) measure(account string, home Home, f volumedir.Found) (*me
 	return inv.measureAgain(account, home, f, 0)
 }
 
-// measureAgain is like measure, but repeats a walk that took less than quick without a pause.
+// measureAgain is like measure, but ignores the cached size if the last walk took less than quick.
 func (inv *Inventory) measureAgain(account string, home Home, f volumedir.Found, quick time.Duration) (*measurement, <-chan struct{}) {
 	state := inv.stateOf(account)
 	inv.mu.Lock()

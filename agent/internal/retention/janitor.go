@@ -304,8 +304,8 @@ func (g *Janitor) RemoveLargeCopies(ctx context.Context) {
 	g.removeAll(ctx, large)
 }
 
-// RemoveOldCopies deletes the records of all but the newest copies, unless a client reads them. It is
-// for a full disk, on which each further copy needs the space of an earlier one.
+// RemoveOldCopies deletes the records of all but the newest copy jobs, except those that a client is
+// reading. On a full disk, this makes room for the record of the next copy job.
 func (g *Janitor) RemoveOldCopies(ctx context.Context) {
 	const keep = 4 // their clients may not have read them yet
 	var old []model.JobRef

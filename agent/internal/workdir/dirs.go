@@ -66,7 +66,7 @@ type Config struct {
 	// that it has open for writing outside the job directories.
 	WrittenOutside func(device uint64) map[uint64]int64
 	// Volumes, if set, measures the volumes on a disk now. It can take a few seconds. submitters are
-	// the users with job directories there, whose accounts the host may not know otherwise.
+	// the users with job directories on that disk. Their accounts are searched for volumes too.
 	Volumes func(ctx context.Context, disk room.Disk, submitters []string) VolumeSpace
 	// RemoveCopyRecords, if set, deletes the data that finished copy jobs left in DataDir.
 	RemoveCopyRecords func(context.Context)

@@ -23,7 +23,8 @@ type VolumeSpace struct {
 	Incomplete bool
 }
 
-// ofOthers returns the space of all volumes except one user's. known is false if it may be larger.
+// ofOthers returns the space of all volumes except one user's. known is false if the true sum may be
+// larger.
 func (v *VolumeSpace) ofOthers(user string) (sum room.Space, known bool) {
 	for owner, size := range v.ByUser {
 		if owner != user {
@@ -37,7 +38,8 @@ func (v *VolumeSpace) ofOthers(user string) (sum room.Space, known bool) {
 // recentResults describes a last copy that is younger than oldAfter.
 type recentResults struct {
 	user string
-	// size includes the user's newer results, which is what remains when eviction reaches this copy.
+	// size is the total of this copy and the user's newer ones. Eviction takes the oldest first, so
+	// that is what the user still has when this copy's turn comes.
 	size room.Space
 }
 
@@ -65,7 +67,7 @@ func (r *relief) isSpared(ctx context.Context, e entry) bool {
 	return !known || others.Bytes > own.size.Bytes || (lacksInodes && others.Files > own.size.Files)
 }
 
-// findRecent returns the recent last copies by directory.
+// findRecent returns the recent last copies, keyed by their paths.
 func (r *relief) findRecent(ctx context.Context) map[string]recentResults {
 	recent, sums := map[string]recentResults{}, map[string]room.Space{}
 	for _, e := range slices.Backward(r.finished) {
