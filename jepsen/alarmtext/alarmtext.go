@@ -11,7 +11,7 @@ import (
 
 const (
 	maxSentences = 2
-	// maxWords keeps a message from meeting maxSentences by joining its sentences.
+	// maxWords prevents a long message from passing as a few very long sentences.
 	maxWords = 55
 )
 

@@ -85,9 +85,10 @@ func TestAJobThatKeepsTheDiskOfTheControllerFullCanBeStopped(t *testing.T) {
 			c.Agent.Start(t)
 			c.MustRC("kill", bystander)
 			c.state(bystander, "killed")
+			alarm := "the disk of " + dataDir + " is full. ann's job " + job + " uses "
 			c.Eventually("the disk and the job in rc status", func() error {
 				out, _, _ := c.exitOf("", "status")
-				if !strings.Contains(oneLine(out), named) || !strings.Contains(out, "the only controller is reachable") {
+				if !strings.Contains(oneLine(out), alarm) || !strings.Contains(out, "the only controller is reachable") {
 					return errors.New(out)
 				}
 				t.Log(out)
