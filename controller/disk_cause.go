@@ -103,7 +103,7 @@ func (c diskCause) mainText() string {
 	case c.isRunning():
 		return c.text()
 	case c.other > 0 && c.partial:
-		return "Files that rc has not measured use " + partOfDisk(c.other, c.size)
+		return "rc has not yet attributed " + partOfDisk(c.other, c.size)
 	case c.other > 0:
 		return "Files that rc does not manage use " + partOfDisk(c.other, c.size)
 	case c.unowned > 0:

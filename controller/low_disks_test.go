@@ -90,7 +90,7 @@ func TestADiskAlarmHasOneCauseAndIsSeriousOnlyIfSomethingIsAtStake(t *testing.T)
 		"volumes beside a model": {hostWith("box", modelAtRisk(), jobDisk(85*megabyte, annsVolumes, bobsModel)), serious,
 			"box's disk is nearly full (85.0 MB free), so the only copy of the results of 1 finished job may be deleted. ann's volumes use 504 of 602 MB", "ann"},
 		"other files":    {hostWith("box", modelAtRisk(), jobDisk(85*megabyte, bobsModel)), serious, ". Files that rc does not manage use 509 of 602 MB", ""},
-		"outdated usage": {hostWith("box", modelAtRisk(), roomy), serious, ". Files that rc has not measured use 509 of 602 MB", ""},
+		"outdated usage": {hostWith("box", modelAtRisk(), roomy), serious, ". rc has not yet attributed 509 of 602 MB", ""},
 		"unknown owners": {hostWith("box", nil, jobDisk(85*megabyte, bobsModel, wire.StorageUse{ResultBytes: 500 * megabyte})), minor,
 			"owners are unknown use 500 of 602 MB", ""},
 		"snapshots":         {hostWith("box", &wire.LowDisk{ID: "data", Stalled: true}, jobDisk(85*megabyte)), serious, "snapshots", ""},
