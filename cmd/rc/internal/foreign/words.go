@@ -70,7 +70,7 @@ var Flags = []Entry{
 	{"run", "-q", "for Slurm's QOS, use --priority"},
 	{"run", "-N", "for Slurm's node count, use --hosts"},
 	{"run", "-a", "for Slurm's job arrays, use --each, such as --each i=0-9, and --at-once for the limit after %"},
-	{"run", "-W", "omit Slurm's --wait, because rc run waits unless you use --detach"},
+	{"run", "-W", "omit it, because rc run waits for the job unless you use --detach"},
 	{"run exec", "-D", "for Slurm's working directory, use --cwd"},
 	{"run exec", "-e", "for Docker's variables, use --env; for Slurm's error file, read the output with rc logs"},
 	{"run exec", "-u", "for Slurm's unbuffered output, use --env PYTHONUNBUFFERED=1; Docker's user has no equivalent"},
