@@ -28,7 +28,7 @@ const programsHelp = "directory with the programs rc and rcd to measure, instead
 // commands are the measurements that print a Markdown table. Each returns the exit code.
 var commands = map[string]func(args []string) int{
 	"peers": peersCommand, "growth": growthCommand, "overload": overloadCommand, "links": linksCommand, "mirror": mirrorCommand,
-	"elections": electionsCommand,
+	"elections": electionsCommand, "distant": distantCommand,
 }
 
 // newFlags returns the flags of a command, with -programs.
@@ -155,6 +155,24 @@ func mirrorCommand(args []string) int {
 	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return links.RunMirror(ctx, o, os.Stdout) })
 }
 
+func distantCommand(args []string) int {
+	o := links.DistantOptions{Runs: 3}
+	flags := newFlags("distant", "Measure a laptop 60 ms from the cluster, beside rsync and version 0.9.0. It needs root, git, iproute2, rsync and sshd.", &o.Programs)
+	flags.Func("against", "compare with the rc and rcd in this `directory`, instead of building version 0.9.0", func(dir string) (err error) {
+		o.Against, err = filepath.Abs(dir)
+		return err
+	})
+	flags.BoolVar(&o.Small, "small", false, "use small sizes, only to see that the rows work")
+	flags.Func("runs", "`number` of runs for each row and tool; the row large runs once (default 3)", atLeastOne(&o.Runs))
+	flags.Func("only", "measure only these `rows`, separated by commas: "+strings.Join(links.DistantRows(), ", "), func(text string) error {
+		o.Rows = strings.Split(text, ",")
+		return links.CheckDistantRows(o.Rows)
+	})
+	return executeAgainst(flags, args, &o.Programs, links.DistantBaseline, func(ctx context.Context) error {
+		return links.RunDistant(ctx, o, os.Stdout, os.Stderr)
+	})
+}
+
 func atLeastASecond(into *time.Duration) func(string) error {
 	return func(text string) (err error) {
 		if *into, err = time.ParseDuration(text); err == nil && *into < time.Second {
@@ -187,13 +205,23 @@ func interruptible() (context.Context, context.CancelFunc) {
 
 // execute parses the flags, runs a measurement until it ends or is interrupted, and returns the exit code.
 func execute(flags *flag.FlagSet, args []string, programs *string, measure func(context.Context) error) int {
+	return executeAgainst(flags, args, programs, "", measure)
+}
+
+// executeAgainst is like execute, but also builds a commit as the default of -against, unless commit is empty.
+func executeAgainst(flags *flag.FlagSet, args []string, programs *string, commit string, measure func(context.Context) error) int {
 	if err := flags.Parse(args); err != nil || flags.NArg() > 0 {
 		flags.Usage()
 		return 2
 	}
+	flags.Visit(func(f *flag.Flag) {
+		if f.Name == "against" {
+			commit = ""
+		}
+	})
 	ctx, stop := interruptible()
 	defer stop()
-	code, err := inSandbox(ctx, append([]string{flags.Name()}, args...), programs, measure)
+	code, err := inSandbox(ctx, append([]string{flags.Name()}, args...), programs, commit, measure)
 	switch {
 	case ctx.Err() != nil:
 		return exitInterrupted
@@ -205,7 +233,8 @@ func execute(flags *flag.FlagSet, args []string, programs *string, measure func(
 }
 
 // inSandbox builds the programs, unless they are given, and measures in new namespaces if it can create them.
-func inSandbox(ctx context.Context, args []string, programs *string, measure func(context.Context) error) (code int, err error) {
+// If commit is not empty, the measurement receives its programs with -against.
+func inSandbox(ctx context.Context, args []string, programs *string, commit string, measure func(context.Context) error) (code int, err error) {
 	if sandbox.Isolated() {
 		return 0, measure(ctx)
 	}
@@ -220,6 +249,14 @@ func inSandbox(ctx context.Context, args []string, programs *string, measure fun
 		if err := build(ctx, *programs); err != nil {
 			return 0, err
 		}
+	}
+	if commit != "" {
+		fmt.Fprintln(os.Stderr, "building commit", commit)
+		against := filepath.Join(dir, "against")
+		if err := build(ctx, against, commit); err != nil {
+			return 0, err
+		}
+		args = append(args, "-against", against)
 	}
 	if *programs, err = filepath.Abs(*programs); err != nil {
 		return 0, err
@@ -240,12 +277,13 @@ func inSandbox(ctx context.Context, args []string, programs *string, measure fun
 }
 
 // build writes the programs to dir. rc and rcd are those that users get from scripts/build.
-func build(ctx context.Context, dir string) error {
+// It builds the working tree, or the commit if one is given.
+func build(ctx context.Context, dir string, commit ...string) error {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "rcd").Output()
 	if err != nil {
 		return fmt.Errorf("find the repository: %w; run the command in a clone, or use -programs", err)
 	}
-	script := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "build-bench"), dir)
+	script := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "build-bench"), append([]string{dir}, commit...)...)
 	script.Env = append(os.Environ(), "GOTMPDIR="+filepath.Dir(dir))
 	script.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	script.Cancel = func() error { return syscall.Kill(-script.Process.Pid, syscall.SIGKILL) } // with its compilers

@@ -3,8 +3,9 @@
 //
 //	go run ./bench
 //
-// Six commands compare rc with Slurm and etcd, clusters of several sizes with each other, overloaded clusters
-// with idle ones, elections on slow disks with etcd's, --sync with rc cp, and --mirror with --sync . --fetch:
+// Seven commands compare rc with Slurm and etcd, clusters of several sizes with each other, overloaded clusters
+// with idle ones, elections on slow disks with etcd's, --sync with rc cp, --mirror with --sync . --fetch,
+// and downloads to a distant laptop with rsync:
 //
 //	go run ./bench peers
 //	go run ./bench growth
@@ -12,9 +13,10 @@
 //	go run ./bench elections
 //	go run ./bench links
 //	go run ./bench mirror
+//	go run ./bench distant
 //
 // No figure has a bound, because they depend on the machine. docs/performance.md explains
-// them. Start with main.go, and for the six commands with commands.go.
+// them. Start with main.go, and for the seven commands with commands.go.
 // The times of failovers with many hosts are measured by jepsen/chaos.
 //
 // The tests of this package print further figures:

@@ -48,7 +48,7 @@ func main() {
 	}
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	flags.Usage = func() {
-		fmt.Fprint(os.Stderr, "Usage: go run ./bench [FLAG]...\n       go run ./bench peers|growth|overload|elections|links|mirror [-h] [FLAG]...\n\n")
+		fmt.Fprint(os.Stderr, "Usage: go run ./bench [FLAG]...\n       go run ./bench peers|growth|overload|elections|links|mirror|distant [-h] [FLAG]...\n\n")
 		flags.PrintDefaults()
 	}
 	flags.IntVar(&options.rounds, "rounds", 5, "how often to measure each figure; the table has the medians")

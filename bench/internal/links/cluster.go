@@ -34,13 +34,26 @@ func on(machine string, argv ...string) []string {
 	return append([]string{"nsenter", "--net=/run/netns/" + machine}, argv...)
 }
 
-// cluster has three hosts with one device each.
+// cluster is a set of controllers and hosts. Clusters with different ports can share machines.
 type cluster struct {
 	site     *sandbox.Site
 	programs string
 	voters   []string // the controllers that run
+	port     int      // of the controllers
+	agents   []string // the hosts that run
+	gpus     int      // of each host
 	servers  map[string]*sandbox.Server
 }
+
+// newCluster describes a cluster of three hosts with one device each.
+func newCluster(site *sandbox.Site, programs string, voters int) cluster {
+	return cluster{
+		site: site, programs: programs, voters: controllers[:voters], port: 7400, agents: hosts, gpus: 1,
+		servers: map[string]*sandbox.Server{},
+	}
+}
+
+func (c *cluster) address(controller string) string { return fmt.Sprint(ipOf(controller), ":", c.port) }
 
 // start connects the machines, and starts their programs.
 func (c *cluster) start(ctx context.Context, mbit int) error {
@@ -48,16 +61,20 @@ func (c *cluster) start(ctx context.Context, mbit int) error {
 		return err
 	}
 	for _, machine := range machines {
-		err := c.shell(ctx, fmt.Sprintf(`ip netns add %[1]s
-			ip link add %[1]s up master switch type veth peer name eth0 netns %[1]s
-			ip -n %[1]s link set lo up
-			ip -n %[1]s link set eth0 up
-			ip -n %[1]s address add %[2]s/24 dev eth0`, machine, ipOf(machine)))
-		if err = errors.Join(err, c.limit(ctx, machine, mbit)); err != nil {
+		if err := errors.Join(c.connect(ctx, machine), c.limit(ctx, machine, mbit)); err != nil {
 			return err
 		}
 	}
 	return c.startServers(ctx)
+}
+
+// connect creates a machine on the switch.
+func (c *cluster) connect(ctx context.Context, machine string) error {
+	return c.shell(ctx, fmt.Sprintf(`ip netns add %[1]s
+		ip link add %[1]s up master switch type veth peer name eth0 netns %[1]s
+		ip -n %[1]s link set lo up
+		ip -n %[1]s link set eth0 up
+		ip -n %[1]s address add %[2]s/24 dev eth0`, machine, ipOf(machine)))
 }
 
 func (c *cluster) shell(ctx context.Context, script string) error {
@@ -83,20 +100,24 @@ func (c *cluster) startServers(ctx context.Context) error {
 	}
 	var addresses, members []string
 	for _, id := range c.voters {
-		addresses, members = append(addresses, ipOf(id)+":7400"), append(members, id+"="+ipOf(id)+":7400")
+		addresses, members = append(addresses, c.address(id)), append(members, id+"="+c.address(id))
 	}
 	for i, id := range c.voters {
 		err = errors.Join(err, c.serve(id, "serve", fmt.Sprintf(
 			"id: %s\ndata: %s\nlisten: %q\nbootstrap_expect: %d\njoin: ['%s']\ncluster_key: %q\ntokens: ['%s:admin', '%s:agent']\n",
 			id, c.site.Path(id), addresses[i], len(c.voters), strings.Join(members, "', '"), secrets["RCD_CLUSTER_KEY"], adminToken, agentToken)))
 	}
-	for _, name := range hosts {
+	var devices []string
+	for i := range c.gpus {
+		devices = append(devices, fmt.Sprintf("{name: gpu%d, kind: simulated}", i))
+	}
+	for _, name := range c.agents {
 		err = errors.Join(err, c.serve(name, "agent", fmt.Sprintf(
-			"host: %s\ndata_dir: %s\ncontrollers: ['%s']\ntoken: %s\nca_pin: %q\nrun_as: '0'\ndevices: [{name: gpu0, kind: simulated}]\n",
-			name, c.site.Path(name), strings.Join(addresses, "', '"), agentToken, secrets["RC_CA_PIN"])))
+			"host: %s\ndata_dir: %s\ncontrollers: ['%s']\ntoken: %s\nca_pin: %q\nrun_as: '0'\ndevices: [%s]\n",
+			name, c.site.Path(name), strings.Join(addresses, "', '"), agentToken, secrets["RC_CA_PIN"], strings.Join(devices, ", "))))
 	}
 	c.site.Env = append(c.site.Env, "RC_TOKEN="+adminToken, "RC_CA_PIN="+secrets["RC_CA_PIN"], "RC_CONTROLLER="+strings.Join(addresses, ","))
-	for _, name := range hosts {
+	for _, name := range c.agents {
 		if err == nil {
 			err = sandbox.Until(ctx, "the host "+name, func(ctx context.Context) error {
 				_, err := c.rc(ctx, "run", "-d", name+":gpu0", "--", "true")
@@ -117,7 +138,7 @@ func (c *cluster) serve(machine, verb, config string) (err error) {
 	if err := os.MkdirAll(tools, 0o755); err != nil {
 		return err
 	}
-	for _, name := range []string{"true", "date", "sh", "head"} {
+	for _, name := range []string{"true", "date", "sh", "head", "cp", "sleep"} {
 		if err := os.Symlink("/bin/"+name, filepath.Join(tools, name)); err != nil && !errors.Is(err, os.ErrExist) {
 			return err
 		}

@@ -89,7 +89,7 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	b := &bench{cluster: cluster{site: site, programs: o.Programs, voters: controllers[:o.Controllers], servers: map[string]*sandbox.Server{}}, Options: o, progress: progress}
+	b := &bench{cluster: newCluster(site, o.Programs, o.Controllers), Options: o, progress: progress}
 	if err := b.start(ctx, o.Mbit); err != nil {
 		return site.Abort(err)
 	}
@@ -185,12 +185,12 @@ func (b *bench) awaitQuiet(ctx context.Context) error {
 	return b.awaitQuietFor(ctx, 300*time.Millisecond)
 }
 
-func (b *bench) awaitQuietFor(ctx context.Context, window time.Duration) error {
+func (c *cluster) awaitQuietFor(ctx context.Context, window time.Duration) error {
 	const quiet = 100_000 // bytes
 	return sandbox.Until(ctx, "quiet links", func(context.Context) error {
-		before, beforeErr := b.received()
+		before, beforeErr := c.received()
 		time.Sleep(window)
-		now, err := b.received()
+		now, err := c.received()
 		if slices.ContainsFunc(machines, func(m string) bool { return now[m]-before[m] > quiet }) {
 			return errors.New("a link is busy")
 		}
@@ -252,8 +252,8 @@ func (b *bench) save(ctx context.Context) (times, error) {
 }
 
 // received returns the bytes that each machine has received so far.
-func (b *bench) received() (map[string]int64, error) {
-	t, err := b.traffic()
+func (c *cluster) received() (map[string]int64, error) {
+	t, err := c.traffic()
 	return t.received, err
 }
 
@@ -261,7 +261,7 @@ func (b *bench) received() (map[string]int64, error) {
 type traffic struct{ sent, received map[string]int64 }
 
 // traffic reads the counters of the switch's ports. What a port sends, its machine receives.
-func (b *bench) traffic() (traffic, error) {
+func (c *cluster) traffic() (traffic, error) {
 	text, err := os.ReadFile("/proc/self/net/dev")
 	t := traffic{map[string]int64{}, map[string]int64{}}
 	for line := range strings.Lines(string(text)) {

@@ -45,7 +45,7 @@ func RunMirror(ctx context.Context, o MirrorOptions, out io.Writer) (err error) 
 	if err != nil {
 		return err
 	}
-	b := &bench{cluster: cluster{site: site, programs: o.Programs, voters: controllers[:3], servers: map[string]*sandbox.Server{}}}
+	b := &bench{cluster: newCluster(site, o.Programs, 3)}
 	err = b.start(ctx, fastMbit)
 	for _, id := range b.voters {
 		err = errors.Join(err, b.limit(ctx, id, o.Mbit))
@@ -128,4 +128,4 @@ func (b *bench) measureRuns(ctx context.Context, o MirrorOptions, flags string, 
 
 // awaitIdle waits until background replication has finished. That pauses between objects, so the
 // links must be quiet for longer than awaitQuiet requires.
-func (b *bench) awaitIdle(ctx context.Context) error { return b.awaitQuietFor(ctx, time.Second) }
+func (c *cluster) awaitIdle(ctx context.Context) error { return c.awaitQuietFor(ctx, time.Second) }
