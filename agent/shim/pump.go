@@ -37,6 +37,8 @@ type pump struct {
 	lost    func() bool
 	log     *slog.Logger
 
+	maxWindow int64 // see readers.limit
+
 	failing bool      // the last write to the spool failed
 	fullAt  time.Time // when a write last found the disk full
 	midLine bool      // the stored output does not end with a newline
@@ -70,8 +72,8 @@ func newPump(writer *spool.Writer, b *board, log *slog.Logger) (*pump, error) {
 }
 
 // holdBack makes the job wait for its readers. lost reports whether the output can never be read.
-func (p *pump) holdBack(r *readers, lost func() bool) {
-	p.readers, p.lost = r, lost
+func (p *pump) holdBack(r *readers, maxWindow int64, lost func() bool) {
+	p.readers, p.maxWindow, p.lost = r, maxWindow, lost
 	r.onAdvance(p.wake)
 }
 
@@ -213,7 +215,7 @@ func (p *pump) finishRequested() bool {
 
 // full reports whether the unread output has reached its limit.
 func (p *pump) full() bool {
-	return p.readers != nil && p.writer.Length()-p.readers.at() >= outputWindow
+	return p.readers != nil && p.writer.Length() >= p.readers.limit(p.maxWindow)
 }
 
 // hold sets whether the job is paused, and returns it. Pauses do not count as idle time.

@@ -145,7 +145,7 @@ func (s *supervisor) supervise(started func()) Result {
 		return startFailed(s.dir, s.order.Spec.OutputStart, hostError{err})
 	}
 	if s.order.Spec.Stdio.Attached() {
-		p.holdBack(&s.attached.readers, s.dirDeleted)
+		p.holdBack(&s.attached.readers, s.order.Spec.maxWindow(), s.dirDeleted)
 	} else if !defect.Secret {
 		p.hide(mask.New(s.order.Spec.Masked()))
 	}

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -189,7 +190,7 @@ func TestOutputOfAnAttachedJobWaitsForTheDisk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.holdBack(&readers{}, func() bool { return lost })
+		p.holdBack(&readers{}, outputWindow, func() bool { return lost })
 		p.start(streams{stdout: pipe[0], stderr: -1})
 		if _, err := unix.Write(pipe[1], []byte("all of it")); err != nil {
 			t.Fatal(err)
@@ -287,7 +288,7 @@ func TestADiskThatRefusesAtTheEndCostsAnAttachedJobNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.holdBack(&readers{}, func() bool { return false })
+	p.holdBack(&readers{}, outputWindow, func() bool { return false })
 	shut(&p.stop[1]) // the job has ended
 	b.mu.Lock()      // blocks the pump after its first chunk
 	p.start(streams{stdout: pipe[0], stderr: -1})
@@ -305,4 +306,57 @@ func TestADiskThatRefusesAtTheEndCostsAnAttachedJobNothing(t *testing.T) {
 	if writer.Length() != 4*pumpChunk {
 		t.Errorf("%d of %d bytes", writer.Length(), 4*pumpChunk)
 	}
+}
+
+func TestOnlyTheWindowOfACopyGrows(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind   model.JobKind
+		window int64
+	}{
+		"copy": {model.KindCopy, 2 << 20}, // a quarter of the spool
+		"pipe": {model.KindJob, 1 << 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := on(t, model.StdioPipe, acting(t, "lines 100000000"))
+			cfg.Spec.Kind, cfg.Spec.OutputBound = c.kind, 8<<20
+			h := start(t, cfg)
+			var read, most int64
+			// A busy machine can need more rounds, because it is a slow reader.
+			for round := 0; round < 5 || (most < c.window && round < 100); round++ {
+				awaitOutput(t, h, read+outputWindow)
+				time.Sleep(50 * time.Millisecond)
+				output := h.Status().Output
+				most = max(most, output-read)
+				read = output
+				h.Consumed(read)
+			}
+			if most < c.window || most > c.window+pumpChunk {
+				t.Errorf("up to %d bytes in flight, want %d", most, c.window)
+			}
+		})
+	}
+}
+
+func TestTheWindowOfACopyFollowsTheSpeedOfItsReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r readers
+		spec := Spec{OutputBound: 32 << 20}
+		spec.Kind = model.KindCopy
+		window := func() int64 { return r.limit(spec.maxWindow()) - r.at() }
+		for trip, want := range []int64{1, 1, 2, 4, 8, 8, 8} {
+			if got := window(); got != want<<20 {
+				t.Fatalf("%d bytes in flight in round trip %d, want %d MiB", got, trip, want)
+			}
+			time.Sleep(60 * time.Millisecond)
+			r.advance(r.at() + window())
+		}
+		for range 10 { // 1 MB/s
+			time.Sleep(250 * time.Millisecond)
+			r.advance(r.at() + consumedStep)
+		}
+		if got := window(); got != outputWindow {
+			t.Errorf("%d bytes in flight for a slow reader, want %d", got, outputWindow)
+		}
+	})
 }
