@@ -68,9 +68,13 @@ type StoredBundle struct {
 }
 
 const (
-	// objectsAtOnce limits both an upload's concurrent requests and the idle connections per
-	// controller.
+	// objectsAtOnce limits an upload's concurrent requests. On a slow link, more of them would only
+	// make each one take longer.
 	objectsAtOnce = 4
+	// idleConnections limits the idle connections per controller. A download requests eight objects
+	// at once, and each connection that is not kept costs a new handshake. The rest is for the
+	// command's other requests.
+	idleConnections = 12
 	// leaderFrom is the number of objects (pieces of file data) from which an upload goes directly
 	// to the leader. A follower that forwards the upload could receive each object twice: once from
 	// the client, and again through replication.

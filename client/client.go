@@ -217,7 +217,7 @@ func New(o Options) (*Client, error) {
 	c.transport = &http.Transport{
 		DialContext:         c.dialPlain,
 		DialTLSContext:      c.dialTLS,
-		MaxIdleConnsPerHost: objectsAtOnce,
+		MaxIdleConnsPerHost: idleConnections,
 		IdleConnTimeout:     30 * time.Second,
 	}
 	c.http = &http.Client{Transport: &compress.Transport{Next: c.transport}, CheckRedirect: func(*http.Request, []*http.Request) error {
