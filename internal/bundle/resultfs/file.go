@@ -6,13 +6,9 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"sync"
 
 	"rcd/internal/bundle"
 )
-
-// readAhead is the number of objects that a file fetches concurrently, to hide latency.
-const readAhead = 8
 
 // part provides the concatenated file contents of one results bundle.
 type part struct {
@@ -21,14 +17,6 @@ type part struct {
 	ends  []int64 // the end offset of each object
 	// last caches the most recently read object, because small files share objects. It can be nil.
 	last *request
-}
-
-// request is the download of one object. object and err are valid once done is closed.
-type request struct {
-	index  int
-	done   chan struct{}
-	object []byte
-	err    error
 }
 
 func newPart(data []bundle.Ref, fetch func(context.Context, string) ([]byte, error)) *part {
@@ -54,24 +42,27 @@ type file struct {
 	part *part
 	end  int64 // the file's end offset within the part
 
-	ctx     context.Context
-	cancel  context.CancelFunc
-	work    sync.WaitGroup
-	pending []*request // read-ahead requests for consecutive objects
+	queue *queue
+	// shared is set if queue belongs to Results.ReadAhead, and so outlives the file.
+	shared bool
+	// inSequence is set if the reader has not skipped the wanted file before this one, and so is
+	// likely to read the next one too.
+	inSequence bool
 }
 
+// open returns a file that fetches only its own objects.
 func (p *part) open(ctx context.Context, about info, offset int64) *file {
-	f := &file{info: about, part: p, end: offset + about.Size()}
-	f.ctx, f.cancel = context.WithCancel(ctx)
-	f.SectionReader = io.NewSectionReader(contents{f}, offset, about.Size())
-	return f
+	q := newQueue(ctx, p)
+	q.add(offset, about.Size())
+	return q.open(about, offset)
 }
 
 func (f *file) Stat() (fs.FileInfo, error) { return f.info, nil }
 
 func (f *file) Close() error {
-	f.cancel()
-	f.work.Wait()
+	if !f.shared {
+		f.queue.stop()
+	}
 	return nil
 }
 
@@ -94,32 +85,19 @@ func (c contents) ReadAt(buf []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// object returns the part's object at index, and starts prefetching the file's next objects.
+// object returns the part's object at index, and starts prefetching the next objects.
 func (f *file) object(index int) ([]byte, error) {
 	p := f.part
 	if p.last != nil && p.last.index == index {
 		return p.last.object, nil
 	}
-	if len(f.pending) > 0 && f.pending[0].index != index { // after a seek
-		f.pending = nil
+	final := p.indexOf(f.end - 1)
+	if f.inSequence && f.queue.fast {
+		final = len(p.data)
 	}
-	final := min(index+readAhead-1, p.indexOf(f.end-1), len(p.data)-1)
-	for i := index + len(f.pending); i <= final; i++ {
-		r := &request{index: i, done: make(chan struct{})}
-		f.pending = append(f.pending, r)
-		f.work.Go(func() {
-			defer close(r.done)
-			r.object, r.err = p.fetch(f.ctx, p.data[i].Sum.String())
-		})
-	}
-	r := f.pending[0]
-	f.pending = f.pending[1:]
-	<-r.done
-	switch {
-	case r.err != nil:
+	r := f.queue.await(index, final)
+	if r.err != nil {
 		return nil, r.err
-	case int64(len(r.object)) != p.data[index].Size:
-		return nil, fmt.Errorf("%w: object %s has another size than in the manifest", bundle.ErrInvalid, p.data[index].Sum)
 	}
 	p.last = r
 	return r.object, nil

@@ -38,6 +38,8 @@ type Results struct {
 	opened  time.Time
 	entries []unpack.Located // in the order of bundle.ComparePaths
 	parts   []*part
+
+	sequence *sequence // nil unless ReadAhead returned this value
 }
 
 var (
@@ -87,7 +89,7 @@ func Open(ctx context.Context, sources []Source) (*Results, error) {
 // not be used concurrently.
 func (r *Results) WithContext(ctx context.Context) *Results {
 	same := *r
-	same.ctx = ctx
+	same.ctx, same.sequence = ctx, nil
 	return &same
 }
 
@@ -176,6 +178,11 @@ func (r *Results) Open(name string) (fs.File, error) {
 	about := r.infoOf(name, e)
 	if e.Type == bundle.Dir {
 		return &directory{info: about, rest: r.children(e)}, nil
+	}
+	if r.sequence != nil {
+		if f, ok := r.sequence.open(e.Part, about, e.Offset); ok {
+			return f, nil
+		}
 	}
 	return r.parts[e.Part].open(r.ctx, about, e.Offset), nil
 }

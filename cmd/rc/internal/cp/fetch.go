@@ -136,6 +136,8 @@ type side struct {
 	err     error
 	// absent is set if err only means that the rank has no such file.
 	absent bool
+	// stopReading ends the read-ahead of stored results, after offer was used or closed. It can be nil.
+	stopReading func()
 }
 
 // pullRanks copies the files of all ranks. An unreadable rank is counted in Result.Unread, and
@@ -157,6 +159,9 @@ func (f *fetcher) pullRanksOnce(ctx context.Context, ranks []wire.Job, o client.
 	var absent, fatal error
 	var failed []error
 	for _, s := range sides {
+		if s.stopReading != nil {
+			defer s.stopReading()
+		}
 		switch {
 		case s.offer != nil:
 			open = append(open, s)
@@ -357,12 +362,29 @@ func (f *fetcher) markAway(host string, err error) error {
 	return first.(error)
 }
 
+// requestStored lists the named paths of stored results. Unless it fails, the caller must call stop
+// after the offer was used or closed.
+func requestStored(ctx context.Context, results *stored.Results, names []string, o filecopy.Options) (offer *filecopy.Offer, stop func(), err error) {
+	var roots []string
+	for _, name := range names {
+		roots = append(roots, path.Clean(name))
+	}
+	results, stop = results.ReadAhead(ctx, func(name string) bool {
+		return slices.ContainsFunc(roots, func(root string) bool { return root == "." || bundle.Within(name, root) })
+	})
+	o.More = names[1:]
+	if offer, err = filecopy.RequestFS(ctx, results, names[0], o); err != nil {
+		stop()
+		return nil, nil, err
+	}
+	return offer, stop, nil
+}
+
 // openStored lists a rank's results on the controllers. cause is the error that prevented reading
 // from the host.
 func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyOptions, cause error) side {
 	version := describe.StoredVersion(rank)
 	names, _ := storedNames(rank, o)
-	o.More = names[1:]
 	results, restExpired, err := stored.OpenRank(ctx, f.owner, rank)
 	missingRest := describe.MissingRest(rank.Work)
 	if restExpired {
@@ -378,7 +400,7 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 	if !version.Complete {
 		what = fmt.Sprintf("the results that were stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
 	}
-	offer, err := filecopy.RequestFS(ctx, results, names[0], o.Options)
+	offer, stop, err := requestStored(ctx, results, names, o.Options)
 	if errors.Is(err, filecopy.ErrNotFound) {
 		lacks := fmt.Sprintf("%q is not among %s, which rc files lists", names[0], what)
 		if version.Complete && isWanted(rank.Results, names[0]) {
@@ -395,7 +417,7 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 	if missingRest != "" && slices.ContainsFunc(names, func(name string) bool { return !isWanted(rank.Results, name) }) {
 		note += "; " + missingRest
 	}
-	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version}
+	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version, stopReading: stop}
 }
 
 // hostAway is the error for a host that is unreachable, unresponsive or retired.

@@ -35,12 +35,11 @@ func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOp
 		return side{err: err}
 	}
 	names, _ := storedNames(rank, o)
-	o.More = names[1:]
-	offer, err := filecopy.RequestFS(ctx, results, names[0], o.Options)
+	offer, stop, err := requestStored(ctx, results, names, o.Options)
 	if errors.Is(err, filecopy.ErrNotFound) {
 		return side{err: &notStored{fmt.Sprintf("%q is not in the rc save snapshot, which rc files --saved lists", names[0])}, absent: true}
 	}
 	version := rank.Work.Saved
 	note := fmt.Sprintf("copying what rc save stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
-	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version}
+	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version, stopReading: stop}
 }

@@ -63,7 +63,9 @@ func (s source) pull(ctx context.Context, c *client.Client, submitter string, pa
 		return filecopy.PullOffers(ctx, []*filecopy.Offer{offer}, ".", to, o)
 	}
 	if s.stored != nil {
-		offer, err := filecopy.RequestFS(ctx, s.stored.WithContext(ctx), "./"+dir+"/", o)
+		results, stop := s.stored.ReadAhead(ctx, func(name string) bool { return paths[name] })
+		defer stop()
+		offer, err := filecopy.RequestFS(ctx, results, "./"+dir+"/", o)
 		if err != nil {
 			return filecopy.Result{}, err
 		}
