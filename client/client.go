@@ -39,6 +39,10 @@ const (
 	// overloaded. It lets a burst of thousands of commands take turns.
 	DefaultOverloadTimeout = 5 * time.Minute
 
+	// idleTimeout is how long an unused connection stays open. Controllers allow two minutes, and
+	// common load balancers one.
+	idleTimeout = 30 * time.Second
+
 	// maxControllers limits the list of addresses. Five controllers with two addresses each need
 	// ten.
 	maxControllers = 32
@@ -121,33 +125,44 @@ type Options struct {
 // Client sends requests to controllers. All methods can be called concurrently. Each returns the
 // error of its context soon after that ends.
 type Client struct {
-	token            string
-	refresher        *refresher // may be nil
+	*pool
+	borrowed bool // the pool belongs to another client; see With
+
 	submitter        string
-	pinned           *tls.Config // nil without a pin
-	nodes            []*node
-	fallbacks        []*node // on loopback
-	http             *http.Client
-	transport        *http.Transport
-	dial             func(ctx context.Context, network, address string) (net.Conn, error)
-	dialController   func(ctx context.Context, address string) (net.Conn, error) // may be nil
 	retryTimeout     time.Duration
 	longRetryTimeout time.Duration
 	overloadTimeout  time.Duration
 	waitForNetwork   bool
-	objectPace       pace
 	stale            *staleReads // nil without Options.Stale
 	clock            *Clock      // may be nil
-	monitor          *monitor    // nil with one address, or with Options.Stale
-
-	downloads compress.Link // of objects
-
-	members memberList
+	monitor          *monitor    // sharedMonitor, or nil with Options.Stale
 
 	unled atomic.Bool // the last read of the log came from a controller without a leader
 
 	notifying sync.Mutex // held while notify runs
 	notify    func(Notice)
+
+	overloadNoticed time.Time // of the last NoticeOverloaded; guarded by mu
+}
+
+// pool holds the connections to the controllers, and what has been learned about them. A client
+// shares it with those that With returns.
+type pool struct {
+	token          string
+	refresher      *refresher  // may be nil
+	pinned         *tls.Config // nil without a pin
+	nodes          []*node
+	fallbacks      []*node // on loopback
+	http           *http.Client
+	transport      *http.Transport
+	dial           func(ctx context.Context, network, address string) (net.Conn, error)
+	dialController func(ctx context.Context, address string) (net.Conn, error) // may be nil
+	objectPace     pace
+	sharedMonitor  *monitor // nil with one address
+
+	downloads compress.Link // of objects
+
+	members memberList
 
 	mu      sync.Mutex
 	first   int    // index of the preferred node
@@ -156,7 +171,6 @@ type Client struct {
 	leader  string // its ID in the last response that had one
 
 	lastResortUntil time.Time // see lastResortFor
-	overloadNoticed time.Time // of the last NoticeOverloaded
 }
 
 // New returns a client without connecting. Call Close to close idle connections.
@@ -169,12 +183,7 @@ func New(o Options) (*Client, error) {
 		return nil, fmt.Errorf("%d controller addresses given, the limit is %d; a few are enough",
 			len(addresses), maxControllers)
 	}
-	c := &Client{
-		token: o.Token, submitter: o.Submitter, dial: o.Dial, notify: o.Notify, clock: o.Clock,
-		retryTimeout: cmp.Or(o.RetryTimeout, o.Patience), longRetryTimeout: cmp.Or(o.LongRetryTimeout, o.LongPatience),
-		waitForNetwork: o.WaitForNetwork, refresher: refresherFor(o),
-	}
-	c.dialController = o.DialController
+	c := &Client{pool: &pool{token: o.Token, dial: o.Dial, dialController: o.DialController, refresher: refresherFor(o)}}
 	c.members.known, c.members.changed = slices.Sorted(slices.Values(addresses)), o.ControllersChanged
 	if o.PinChanged == nil {
 		o.PinChanged = func(pki.Pin) {}
@@ -184,19 +193,6 @@ func New(o Options) (*Client, error) {
 	}
 	if c.dial == nil {
 		c.dial = (&dial.Dialer{Timeout: connectTimeout, File: o.AddressFile}).DialContext
-	}
-	if c.overloadTimeout = cmp.Or(o.OverloadTimeout, max(c.retryTimeout, 0), DefaultOverloadTimeout); c.overloadTimeout < 0 {
-		c.overloadTimeout = noLimit
-	}
-	if c.retryTimeout <= 0 {
-		c.retryTimeout = DefaultRetryTimeout
-	}
-	if c.longRetryTimeout <= 0 {
-		c.longRetryTimeout = DefaultLongRetryTimeout
-	}
-	if o.Stale {
-		c.stale = new(staleReads)
-		c.retryTimeout, c.longRetryTimeout = min(c.retryTimeout, staleTimeout), min(c.longRetryTimeout, staleTimeout)
 	}
 	for _, address := range addresses {
 		n, err := c.parseNode(address)
@@ -210,15 +206,16 @@ func New(o Options) (*Client, error) {
 	if c.pinned != nil && o.Dial == nil {
 		c.fallbacks = fallbacksOf(c.nodes)
 	}
-	if len(c.nodes) > 1 && !o.Stale {
-		c.monitor = &monitor{client: c, alerts: map[*node]alert{}}
+	if len(c.nodes) > 1 {
+		c.sharedMonitor = &monitor{client: c, alerts: map[*node]alert{}}
 	}
+	c.configure(o)
 	// One transport for all nodes, without HTTP/2, which does not support the upgrades of streams.
 	c.transport = &http.Transport{
 		DialContext:         c.dialPlain,
 		DialTLSContext:      c.dialTLS,
 		MaxIdleConnsPerHost: idleConnections,
-		IdleConnTimeout:     30 * time.Second,
+		IdleConnTimeout:     idleTimeout,
 	}
 	c.http = &http.Client{Transport: &compress.Transport{Next: c.transport}, CheckRedirect: func(*http.Request, []*http.Request) error {
 		return http.ErrUseLastResponse // the API has no redirects; a proxy may redirect to a login page
@@ -226,8 +223,43 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
+// With returns a client that shares c's token, connections and knowledge of the controllers, so it
+// needs no handshake of its own. From o it takes Submitter, Notify, Stale, Clock, WaitForNetwork and
+// the timeouts, with the same defaults as New, and ignores the other fields. Closing the result has
+// no effect: the connections belong to the client that New returned.
+func (c *Client) With(o Options) *Client {
+	other := &Client{pool: c.pool, borrowed: true}
+	other.configure(o)
+	return other
+}
+
+// configure applies the options that can differ between the clients of one pool.
+func (c *Client) configure(o Options) {
+	c.submitter, c.notify, c.clock, c.waitForNetwork = o.Submitter, o.Notify, o.Clock, o.WaitForNetwork
+	c.retryTimeout, c.longRetryTimeout = cmp.Or(o.RetryTimeout, o.Patience), cmp.Or(o.LongRetryTimeout, o.LongPatience)
+	if c.overloadTimeout = cmp.Or(o.OverloadTimeout, max(c.retryTimeout, 0), DefaultOverloadTimeout); c.overloadTimeout < 0 {
+		c.overloadTimeout = noLimit
+	}
+	if c.retryTimeout <= 0 {
+		c.retryTimeout = DefaultRetryTimeout
+	}
+	if c.longRetryTimeout <= 0 {
+		c.longRetryTimeout = DefaultLongRetryTimeout
+	}
+	if o.Stale {
+		c.stale = new(staleReads)
+		c.retryTimeout, c.longRetryTimeout = min(c.retryTimeout, staleTimeout), min(c.longRetryTimeout, staleTimeout)
+	} else {
+		c.monitor = c.sharedMonitor
+	}
+}
+
 // Close closes idle connections. It does not affect calls in progress.
-func (c *Client) Close() { c.transport.CloseIdleConnections() }
+func (c *Client) Close() {
+	if !c.borrowed {
+		c.transport.CloseIdleConnections()
+	}
+}
 
 // node is one controller address.
 type node struct {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"sync"
 
+	"rcd/internal/clock"
 	"rcd/wire"
 )
 
@@ -60,5 +61,15 @@ func (c *Client) Prepare(ctx context.Context, n int) {
 			_, _ = resp.readAll()
 			_ = resp.Close()
 		}()
+	}
+}
+
+// KeepPrepared is like Prepare, but keeps the connections open until ctx ends, and only then
+// returns. It uses them often enough that neither side closes them as idle, replaces those that are
+// lost, and follows a new leader.
+func (c *Client) KeepPrepared(ctx context.Context, n int) {
+	for ctx.Err() == nil {
+		c.Prepare(ctx, n)
+		_ = clock.Sleep(ctx, idleTimeout*2/3) // the loop checks ctx
 	}
 }

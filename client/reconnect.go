@@ -86,8 +86,11 @@ func (r *reconnector) lost(err error, at time.Time) {
 	if r.lostAt.IsZero() {
 		r.lostAt, r.moved = at, moved
 	}
-	if r.lostErr = err; !moved {
+	r.lostErr = err
+	if !moved {
 		r.client.deprioritize(r.at)
+		// After a change of network, the idle connections are dead too, and each would cost a timeout.
+		r.client.transport.CloseIdleConnections()
 	}
 }
 
