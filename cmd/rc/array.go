@@ -156,6 +156,7 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 	latest.Store(submitted)
 	f.Seen = latest.Store
 	endChoice := r.promptArrayChoice(&latest)
+	defer a.prepareFetch(nil)()
 	endLate := r.CancelLate(id)
 	_, err := f.Wait(a.ctx, id)
 	endLate()

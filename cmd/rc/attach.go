@@ -11,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/term"
@@ -71,7 +72,7 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 	default:
 		r.Job = r.ReportResults(a.ctx, end)
 		a.logf("job %s: %s", end.ID, describe.EndText(end))
-		a.afterJob(c, "", r.Job, failure.ExitOK)
+		a.afterJob(c, r.Job, fetch.Options{}, failure.ExitOK)
 	}
 	return r.checkComplete()
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"rcd/client"
@@ -19,6 +20,7 @@ import (
 	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -221,23 +223,46 @@ func (a *app) addFetched(report *fetch.Report) {
 	a.outcome.fetched = &all
 }
 
-// prepareFetch starts preparing the download while the job runs, so that fetchAtEnd finishes
-// sooner.
-func (r *runner) prepareFetch() (release func()) {
-	if !r.app.fetches {
+// fetchConnections is the number of connections that a fetch needs: one each for the transfers of
+// the job's results and of an output volume, and one for requests.
+const fetchConnections = 3
+
+// prepareFetch keeps connections to the leader open while a job runs, so that fetchAtEnd needs no
+// handshakes. It also fills the caches of the user's identity; the fetch reports any errors.
+func (a *app) prepareFetch(volumes model.Volumes) (stop func()) {
+	if !a.fetches {
 		return func() {}
 	}
-	r.app.ahead = fetch.Prepare(r.app.ctx, r.Cluster, r.Job.ID, r.Submitter)
-	return r.app.ahead.Close
+	quiet := a.conf
+	quiet.Overloaded = nil
+	c, err := quiet.NewClient(client.Options{})
+	if err != nil {
+		return func() {}
+	}
+	cluster := a.cluster(c)
+	ctx, cancel := context.WithCancel(a.ctx)
+	var work sync.WaitGroup
+	work.Go(func() {
+		_, _ = quiet.Owner(ctx, c, "")
+		if volumes.HasOutputs() {
+			_, _ = cluster.VolumeState(ctx, "")
+		}
+		c.KeepPrepared(ctx, fetchConnections)
+	})
+	return func() {
+		cancel()
+		work.Wait()
+	}
 }
 
 // fetchAtEnd implements --fetch for a finished job or array. It returns code, the job's exit code,
 // unless the job succeeded and the download failed or was interrupted.
-func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
+func (a *app) fetchAtEnd(c *client.Client, id string, o fetch.Options, code int) int {
 	a.choice.Store(nil) // Ctrl-C ends the copy
 	show := newMeter(a, a.outcome != nil)
 	defer show.close()
-	report, err := a.ahead.Run(a.ctx, a.cluster(c), id, a.fetchOptions(show, fetch.Options{Submitter: submitter, Limit: fetch.AutomaticLimit}))
+	o.Limit = fetch.AutomaticLimit
+	report, err := fetch.Run(a.ctx, a.cluster(c), id, a.fetchOptions(show, o))
 	if report != nil && len(report.Written) > 0 && a.outcome == nil {
 		a.logRoutine(report.Summary())
 	}
@@ -267,12 +292,11 @@ func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 
 // afterJob downloads a finished job's results if --fetch is set, and otherwise prints a hint about
 // them. It returns the exit code as fetchAtEnd does.
-func (a *app) afterJob(c *client.Client, submitter string, j *wire.Job, code int) int {
+func (a *app) afterJob(c *client.Client, j *wire.Job, o fetch.Options, code int) int {
 	switch {
 	case !describe.HasDirectory(j) || !client.Terminal(j):
 	case a.fetches:
-		a.ahead.Ended(j)
-		return a.fetchAtEnd(c, submitter, j.ID, code)
+		return a.fetchAtEnd(c, j.ID, o, code)
 	case a.speaksToPerson():
 		a.hint(a.cluster(c).WroteText(a.ctx, j))
 	}
@@ -284,7 +308,7 @@ func (a *app) afterArray(c *client.Client, submitter string, list *wire.ArrayMem
 	switch {
 	case !slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return m.Work != nil }):
 	case a.fetches:
-		return a.fetchAtEnd(c, submitter, list.Array.ID, code)
+		return a.fetchAtEnd(c, list.Array.ID, fetch.Options{Submitter: submitter}, code)
 	case a.speaksToPerson():
 		a.hint(a.cluster(c).ArrayWroteText(a.ctx, list))
 	}

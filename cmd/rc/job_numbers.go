@@ -74,7 +74,6 @@ func isJobNumber(word string) bool {
 // expandNumbers replaces the numbers that stand for jobs in the parsed command line, and lastWord, by their IDs.
 func (a *app) expandNumbers() error {
 	n := &numbers{app: a}
-	defer n.close()
 	for _, step := range a.line.Path {
 		for _, v := range valuesIn(step) {
 			if err := n.expand(v); err != nil {
@@ -97,12 +96,6 @@ func (n *numbers) connect() (err error) {
 		n.client, err = n.app.client()
 	}
 	return err
-}
-
-func (n *numbers) close() {
-	if n.client != nil {
-		n.client.Close()
-	}
 }
 
 func (n *numbers) expand(v *kong.Value) (err error) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+	"golang.org/x/sync/errgroup"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -103,12 +104,16 @@ func (n *numbers) idOfLast(v *kong.Value) (string, error) {
 	if err := n.connect(); err != nil {
 		return "", err
 	}
-	if taken, err := n.lastIsTaken(v); taken || err != nil {
-		return lastWord, err
-	}
-	if id := n.newest[holds]; id != "" {
-		return id, nil
-	}
+	// Look for a host or a service of that name meanwhile. Only one of the clients reports outages.
+	silent := a.conf
+	silent.Overloaded = nil
+	quiet := n.client.With(silent.WithDefaults(client.Options{Stale: a.stale}))
+	var taken bool
+	var check errgroup.Group
+	check.Go(func() (err error) {
+		taken, err = (&numbers{app: a, client: quiet}).lastIsTaken(v)
+		return err
+	})
 	as := ""
 	for _, flag := range a.line.Flags() {
 		if flag.Name == "as" {
@@ -119,8 +124,17 @@ func (n *numbers) idOfLast(v *kong.Value) (string, error) {
 	if holds {
 		find = a.cluster(n.client).NewestOrHold
 	}
-	id, err := find(a.ctx, as)
+	var err error
+	id, known := n.newest[holds]
+	if !known {
+		id, err = find(a.ctx, as)
+	}
+	if err := check.Wait(); taken || err != nil {
+		return lastWord, err
+	}
 	switch {
+	case known:
+		return id, nil
 	case err != nil:
 		return "", err
 	case changesJob(a.verb), a.verb == "files" && a.given("delete"):

@@ -19,7 +19,6 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/help"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
@@ -113,8 +112,7 @@ type app struct {
 	command        []string         // the words behind -- of a command that runs a program
 	fetches        bool             // --fetch: the results of a job are fetched at its end
 	volumeState    job.StateCache
-	ahead          *fetch.Ahead // of that fetch; may be nil
-	outcome        *outcome     // for the final object of -o json; may be nil
+	outcome        *outcome // for the final object of -o json; may be nil
 	routine        routineLine
 	interactive    bool // --interactive was requested where it can apply
 	// variableFiles is job.Tracker.VariableFiles.

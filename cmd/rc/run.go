@@ -365,7 +365,7 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		r.app.logRoutine(fmt.Sprintf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job)))
 	}
 	r.app.endRoutine()
-	defer r.prepareFetch()()
+	defer r.app.prepareFetch(r.Job.Volumes)()
 	defer r.WatchContact()()
 	defer r.promptJobChoice(o.Env)()
 	show := r.follow
@@ -427,7 +427,7 @@ func (r *runner) exit() error {
 	if r.app.stopped.Load() {
 		code = failure.ExitInterrupted
 	}
-	if code = r.app.afterJob(r.Client, r.Submitter, job, code); code != failure.ExitOK {
+	if code = r.app.afterJob(r.Client, job, fetch.Options{Submitter: r.Submitter, Ended: job}, code); code != failure.ExitOK {
 		return failure.Exit(code)
 	}
 	return nil

@@ -62,7 +62,7 @@ func (a *app) dashboard(c *client.Client) http.Handler {
 	proxy := c.Proxy()
 	pages := web.New(web.Config{
 		Submitter: a.conf.Submitter, Logger: slog.New(slog.DiscardHandler), ServiceURL: a.cluster(c).ServiceURL,
-		Connect: func(_ *http.Request, o client.Options) (*client.Client, error) { return a.conf.NewClient(o) },
+		Connect: func(_ *http.Request, o client.Options) (*client.Client, error) { return a.conf.NewSeparateClient(o) },
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A service must not get the rights of this port's cookie, or run at the origin of the dashboard.

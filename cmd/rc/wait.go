@@ -8,6 +8,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
@@ -60,6 +61,7 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 	case err != nil:
 		return err
 	}
+	defer a.prepareFetch(nil)()
 	arrays, jobs := job.SplitArrays(ids)
 	w := &job.Waiter{Cluster: a.cluster(c), IDs: jobs, Scheduled: v.For == forScheduled, Timeout: v.Timeout}
 	if err = w.CheckArrays(ctx, arrays); err == nil {
@@ -115,7 +117,7 @@ func (v *waitCmd) afterAll(a *app, c *client.Client, jobs []*wire.JobView, array
 		if v.Fetch && !v.Mine && !describe.HasDirectory(&view.Job) {
 			a.logf("%s has no directory of its own, so there is nothing to fetch", describe.JobName(&view.Job))
 		}
-		code = a.afterJob(c, "", &view.Job, code)
+		code = a.afterJob(c, &view.Job, fetch.Options{}, code)
 	}
 	for _, list := range arrays {
 		if !a.interrupted() {

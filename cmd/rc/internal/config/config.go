@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"rcd/client"
@@ -32,12 +35,23 @@ type Config struct {
 	Follows bool
 	// Overloaded, if not nil, receives client.NoticeOverloaded from the clients that have no Notify.
 	Overloaded func(client.Notice)
+
+	shared *shared // nil unless the Config comes from Load
+}
+
+// shared is what all copies of a Config have in common, so that a command connects to the cluster
+// and asks for the token's name only once.
+type shared struct {
+	mu     sync.Mutex     // guards client
+	client *client.Client // owns the connections until the process exits; nil before NewClient
+
+	tokenName atomic.Pointer[string] // nil before Owner has asked
 }
 
 // Load reads flag, environment and file. A missing file counts as empty, and
 // so does an invalid file, with a warning.
 func Load(flag string, env func(string) string, stderr io.Writer) Config {
-	c := Config{Config: login.Load(flag, env, identify), Env: env}
+	c := Config{Config: login.Load(flag, env, identify), Env: env, shared: &shared{}}
 	if c.FileErr != nil {
 		fmt.Fprintf(stderr, "rc: warning: ignoring the configuration file: %v\n", c.FileErr)
 	}
@@ -74,17 +88,26 @@ func identify(conf login.Config) (string, error) {
 	return "", nil
 }
 
-// NewClient returns a client for the cluster.
+// NewClient returns a client for the cluster. The clients of a Config from Load, and of its copies,
+// share their connections; see client.Client.With for the options that apply.
 func (conf Config) NewClient(o client.Options) (*client.Client, error) {
-	if conf.Err != nil {
-		return nil, conf.Err
+	if conf.shared == nil || conf.Err != nil {
+		return conf.NewSeparateClient(o)
 	}
-	o.Controllers, o.Token, o.Pin = conf.Controllers, conf.Token, conf.Pin
-	stored := login.NewUpdater(conf.Env, conf.Pin, conf.Controllers)
-	o.PinChanged, o.ControllersChanged = stored.SetPin, stored.SetControllers
-	if conf.Env != nil {
-		o.LoginsFile = login.LoginsPath(conf.Env)
+	conf.shared.mu.Lock()
+	defer conf.shared.mu.Unlock()
+	if conf.shared.client == nil {
+		c, err := conf.NewSeparateClient(client.Options{})
+		if err != nil {
+			return nil, err
+		}
+		conf.shared.client = c
 	}
+	return conf.shared.client.With(conf.WithDefaults(o)), nil
+}
+
+// WithDefaults adds the options that apply to every client of the command.
+func (conf Config) WithDefaults(o client.Options) client.Options {
 	if o.Clock == nil {
 		o.Clock = conf.Clock
 	}
@@ -97,6 +120,21 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 				conf.Overloaded(n)
 			}
 		}
+	}
+	return o
+}
+
+// NewSeparateClient returns a client with its own connections. The caller must close it.
+func (conf Config) NewSeparateClient(o client.Options) (*client.Client, error) {
+	if conf.Err != nil {
+		return nil, conf.Err
+	}
+	o = conf.WithDefaults(o)
+	o.Controllers, o.Token, o.Pin = conf.Controllers, conf.Token, conf.Pin
+	stored := login.NewUpdater(conf.Env, conf.Pin, conf.Controllers)
+	o.PinChanged, o.ControllersChanged = stored.SetPin, stored.SetControllers
+	if conf.Env != nil {
+		o.LoginsFile = login.LoginsPath(conf.Env)
 	}
 	// Without a pin, the token could reach a machine that has since got such an address.
 	if cache, err := os.UserCacheDir(); err == nil && conf.Context != "" && conf.Pin != (pki.Pin{}) {
@@ -137,10 +175,15 @@ func (conf Config) Owner(ctx context.Context, c *client.Client, claimed string) 
 	if !strings.HasPrefix(conf.Token, wire.TokenPrefix) {
 		return claimed, nil
 	}
+	known := &cmp.Or(conf.shared, &shared{}).tokenName
+	if name := known.Load(); name != nil {
+		return human.FirstOf(*name, claimed), nil
+	}
 	who, err := c.Whoami(ctx)
 	if err != nil {
 		return "", err
 	}
+	known.Store(&who.Name)
 	return human.FirstOf(who.Name, claimed), nil
 }
 

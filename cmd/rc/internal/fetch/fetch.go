@@ -58,6 +58,8 @@ type Options struct {
 	// Submitter identifies the owner if the token has no name. It defaults to the configured
 	// submitter.
 	Submitter string
+	// Ended, if not nil, is the job, which has just finished. It saves the requests for its state.
+	Ended *wire.Job
 	// Progress receives download progress, and Note receives messages that explain delays. Both may
 	// be nil, and may be called concurrently.
 	Progress func(filecopy.Progress)
@@ -77,9 +79,9 @@ type Fetcher struct {
 	end      *wire.JobView  // the finished job; if nil, each Run requests it
 	owner    *client.Client // identifies itself as Submitter
 	origin   job.Place
-	sources  []string    // see sourcesOf
-	oldHost  string      // see job.Cluster.OldHostText
-	cluster  job.Cluster // for advice
+	sources  []string      // see sourcesOf
+	oldHost  func() string // see job.Cluster.OldHostText
+	cluster  job.Cluster   // for advice
 	advisor  mirror.Advisor
 	ledger   *ledger
 	complete map[string]bool // array members that were fetched after they finished
@@ -119,22 +121,24 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 	if f.Submitter, err = cluster.Config.Owner(ctx, cluster.Client, cmp.Or(f.Submitter, cluster.Config.Submitter)); err != nil {
 		return nil, err
 	}
-	if f.owner, err = cluster.Config.NewClient(client.Options{Submitter: f.Submitter}); err == nil {
-		f.cluster, f.advisor = cluster, cluster.AdvisorFor(ctx, f.job)
-		f.sources = f.sourcesOf(ctx, f.job)
-		f.oldHost = cluster.OldHostText(ctx, f.job)
-		f.locateVolume = cluster.VolumeLocator()
-		if v, found := firstOutputVolume(f.job); found {
-			_, _ = f.locateVolume(ctx, f.job, v) // saves a prepared fetch two requests; Run reports errors
-		}
+	if f.owner, err = cluster.Config.NewClient(client.Options{Submitter: f.Submitter}); err != nil {
+		return nil, err
 	}
-	return f, err
+	f.cluster, f.advisor = cluster, cluster.AdvisorFor(ctx, f.job)
+	f.sources = f.sourcesOf(ctx, f.job)
+	f.oldHost = sync.OnceValue(func() string { return cluster.OldHostText(ctx, f.job) })
+	f.locateVolume = cluster.VolumeLocator()
+	return f, nil
 }
 
 // findJob resolves f.id, which may also be a service name, and sets f.job, f.origin and the full
 // ID. With --force, it falls back to the mirror record if the cluster no longer knows the job.
 func (f *Fetcher) findJob(ctx context.Context, cluster job.Cluster) (err error) {
-	f.job, err = cluster.JobOrMember(ctx, f.id)
+	if f.Ended != nil && f.Ended.Hosts <= 1 { // a multi-node job needs the full JobView
+		f.job, f.end = f.Ended, &wire.JobView{Job: *f.Ended}
+	} else {
+		f.job, err = cluster.JobOrMember(ctx, f.id)
+	}
 	if service, _ := cluster.ServiceNamed(ctx, f.id, err); service != nil && service.Job != "" {
 		f.job, err = cluster.Client.Job(ctx, service.Job)
 		f.serviceProject = true
@@ -332,7 +336,11 @@ func (t *transfer) listCluster(ctx context.Context) error {
 		// Also list unrequested results, to detect partially fetched folders.
 		q.Only = append(slices.Concat(meanings...), q.Only...)
 	}
+	var oldHost string
+	var advice sync.WaitGroup
+	advice.Go(func() { oldHost = t.oldHost() })
 	list, err := t.query(ctx, q)
+	advice.Wait()
 	if err != nil {
 		return err
 	}
@@ -352,8 +360,8 @@ func (t *transfer) listCluster(ctx context.Context) error {
 	if len(t.Paths) > 0 {
 		t.scope = slices.Concat(meanings...)
 	}
-	if t.oldHost != "" {
-		t.report.Warnings = append(t.report.Warnings, t.oldHost)
+	if oldHost != "" {
+		t.report.Warnings = append(t.report.Warnings, oldHost)
 	}
 	// Resolve each argument to the first of its meanings that exists.
 	var chosen []string

@@ -154,15 +154,6 @@ type volumeScope struct {
 	moves    int                             // how often the volume has moved
 }
 
-// firstOutputVolume returns an output volume of a job.
-func firstOutputVolume(j *wire.Job) (model.Volume, bool) {
-	at := slices.IndexFunc(j.Volumes, func(v model.Volume) bool { return v.Mode == model.VolumeOutputs })
-	if at < 0 {
-		return model.Volume{}, false
-	}
-	return j.Volumes[at], true
-}
-
 // scopeOf returns the parts of a volume that the ranks have used, at the volume's current location.
 func (s selection) scopeOf(ctx context.Context, v model.Volume, ranks []wire.Job, locate stored.VolumeLocator) (volumeScope, error) {
 	scope := volumeScope{Volume: v, requests: map[string]*files.VolumeRequest{}, named: map[string][]string{}, roots: map[string]bool{}}

@@ -117,28 +117,23 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 		return nil
 	}
 	placed := sync.OnceValue(func() error { return r.checkPlace(o) })
-	var err error
-	if r.Mirror {
-		// Send these requests while git lists the files, which takes about as long. That also opens
-		// two connections for the upload.
-		early := r.sizeLimit
-		r.sizeLimit = sync.OnceValue(func() int64 {
-			if limit := early(); limit > 0 || placed() != nil {
-				return limit
-			}
-			return r.readSizeLimit(r.ctx) // retry, since the cluster is reachable now
-		})
-		go early()
-		go func() { _ = placed() }()
-	} else {
-		err = placed()
-	}
-	if err == nil {
-		begun := time.Now()
-		err = r.storeUnchanged(o, placed)
-		err = cmp.Or(placed(), err)
-		r.begun = r.begun.Add(time.Since(begun))
-	}
+	// Send these requests while the files are listed, which takes about as long as connecting. That
+	// also opens two connections: the job's output takes one, and its result needs the other.
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	requests.Go(func() { _ = placed() })
+	early := r.sizeLimit
+	r.sizeLimit = sync.OnceValue(func() int64 {
+		if limit := early(); limit > 0 || placed() != nil {
+			return limit
+		}
+		return r.readSizeLimit(r.ctx) // retry, since the cluster is reachable now
+	})
+	requests.Go(func() { early() })
+	begun := time.Now()
+	err := r.storeUnchanged(o, placed)
+	err = cmp.Or(placed(), err)
+	r.begun = r.begun.Add(time.Since(begun))
 	switch {
 	case err != nil && r.interrupted():
 		return r.abort(failure.ExitInterrupted, "interrupted; nothing was submitted"+r.holdContinues())

@@ -208,7 +208,7 @@ func (c Cluster) inBackground(ctx context.Context, delay time.Duration, f func(c
 		case <-ctx.Done():
 			return
 		}
-		if own, err := c.Config.NewClient(client.Options{WaitForNetwork: c.WaitForNetwork}); err == nil { // the addresses were checked before
+		if own, err := c.Config.NewSeparateClient(client.Options{WaitForNetwork: c.WaitForNetwork}); err == nil { // the addresses were checked before
 			defer own.Close()
 			f(ctx, own)
 		}
