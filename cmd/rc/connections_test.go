@@ -37,7 +37,7 @@ type countingController struct {
 	log []string
 }
 
-var countedJob = wire.Job{ID: "j-1", Kind: "job", State: "failed", Submitter: "ann@box", Results: []string{"out"},
+var countedJob = wire.Job{ID: "j-1", Kind: "job", State: "succeeded", ExitCode: new(int), Submitter: "ann@box", Results: []string{"out"},
 	Work: &wire.Work{Hosts: []string{"box"}, Stored: &wire.StoredResults{Files: 1, Complete: true}}}
 
 func newCountingController(t *testing.T, tokenName string) *countingController {
@@ -79,6 +79,7 @@ func (c *countingController) serve(w http.ResponseWriter, r *http.Request) {
 		c.record("results of " + r.URL.Query().Get("submitter"))
 		reply(w, http.StatusOK, model.Layer{})
 	default:
+		c.record(r.URL.Path)
 		http.NotFound(w, r)
 	}
 }
@@ -103,7 +104,7 @@ func (c *countingController) run(t *testing.T, args ...string) (log []string, st
 	p := startable(t, args...)
 	p.Dir = t.TempDir()
 	p.Env = append(p.Env, "RC_CONTROLLER="+c.URL, "RC_TOKEN="+wire.TokenPrefix+"secret", "XDG_CACHE_HOME="+t.TempDir())
-	_ = p.Run() // the job has failed
+	_ = p.Run() // the log shows what has happened
 	return c.take(), p.stderr.String()
 }
 

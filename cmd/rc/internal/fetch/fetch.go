@@ -199,7 +199,7 @@ func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 	t.copy = t.pull
 	if !f.isArray() && f.job.Hosts <= 1 {
 		t.hosts = &files.Transfers{}
-		defer t.hosts.Close()
+		defer t.hosts.Wait()
 	}
 	if err := t.list(ctx); err != nil {
 		return nil, err

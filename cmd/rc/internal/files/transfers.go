@@ -17,6 +17,22 @@ import (
 type Transfers struct {
 	mu     sync.Mutex
 	byRank map[string]openListing
+	ending sync.WaitGroup // the transfer jobs that have been closed, until they have ended
+}
+
+// earlyClose is a transfer whose Close does not wait for the end of its job, which takes a round
+// trip. Transfers.Wait does.
+type earlyClose struct {
+	*client.OpenedCopy
+	ending *sync.WaitGroup
+	once   sync.Once
+}
+
+func (c *earlyClose) Close() error {
+	c.once.Do(func() {
+		c.ending.Go(func() { _ = c.OpenedCopy.Close() }) // it never fails
+	})
+	return nil
 }
 
 type openListing struct {
@@ -36,7 +52,7 @@ func (t *Transfers) list(ctx context.Context, c *client.Client, rank *wire.Job, 
 	if err != nil {
 		return err
 	}
-	listing, err := filecopy.OpenResults(ctx, job, list, filecopy.Options{Silence: client.DefaultCopySilence})
+	listing, err := filecopy.OpenResults(ctx, &earlyClose{OpenedCopy: job, ending: &t.ending}, list, filecopy.Options{Silence: client.DefaultCopySilence})
 	if err != nil {
 		return job.Explain(ctx, err)
 	}
@@ -102,4 +118,10 @@ func (t *Transfers) Close() {
 	}
 	closing.Wait()
 	clear(t.byRank)
+}
+
+// Wait calls Close, and waits for the end of all transfer jobs. Call it once t is no longer needed.
+func (t *Transfers) Wait() {
+	t.Close()
+	t.ending.Wait()
 }
