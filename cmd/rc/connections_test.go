@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/exe"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -192,7 +193,7 @@ func TestFilesAreListedDuringTheDeviceCheck(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	script := "#!/bin/sh\ncase \"$*\" in *ls-files*) : >'" + listed + "';; esac\nexec '" + git + "' \"$@\"\n"
-	if err := os.WriteFile(filepath.Join(tools, "git"), []byte(script), 0o755); err != nil {
+	if err := exe.Write(filepath.Join(tools, "git"), script); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", tools+string(os.PathListSeparator)+os.Getenv("PATH"))

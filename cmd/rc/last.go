@@ -6,9 +6,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/alecthomas/kong"
-	"golang.org/x/sync/errgroup"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -109,11 +109,9 @@ func (n *numbers) idOfLast(v *kong.Value) (string, error) {
 	silent.Overloaded = nil
 	quiet := n.client.With(silent.WithDefaults(client.Options{Stale: a.stale}))
 	var taken bool
-	var check errgroup.Group
-	check.Go(func() (err error) {
-		taken, err = (&numbers{app: a, client: quiet}).lastIsTaken(v)
-		return err
-	})
+	var checkErr error
+	var check sync.WaitGroup
+	check.Go(func() { taken, checkErr = (&numbers{app: a, client: quiet}).lastIsTaken(v) })
 	as := ""
 	for _, flag := range a.line.Flags() {
 		if flag.Name == "as" {
@@ -129,8 +127,9 @@ func (n *numbers) idOfLast(v *kong.Value) (string, error) {
 	if !known {
 		id, err = find(a.ctx, as)
 	}
-	if err := check.Wait(); taken || err != nil {
-		return lastWord, err
+	check.Wait()
+	if taken || checkErr != nil {
+		return lastWord, checkErr
 	}
 	switch {
 	case known:
