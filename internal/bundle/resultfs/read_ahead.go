@@ -15,8 +15,8 @@ const (
 	// readAhead is the number of objects that a reader fetches concurrently, to hide latency. The
 	// client must keep at least as many idle connections.
 	readAhead = 8
-	// slowObject is the download time from which objects of later files are not requested early. On
-	// such a link they would only delay the current file, until the copy looks stalled.
+	// If an object takes slowObject or longer, read-ahead stops at the end of the current file. On so
+	// slow a link, later files would take bandwidth from this one, and the copy could time out.
 	slowObject = 5 * time.Second
 )
 
@@ -45,11 +45,11 @@ func (r *Results) ReadAhead(ctx context.Context, wanted func(name string) bool) 
 	}
 }
 
-// sequence has the files that the caller of ReadAhead wants.
+// sequence tracks the reader's position among the files that the caller of ReadAhead wants.
 type sequence struct {
 	queues    []*queue       // one for each part
-	positions map[string]int // by path, without empty files
-	next      int            // the position after that of the last opened file
+	positions map[string]int // each wanted file's position, by path; omits empty files
+	next      int            // the position of the file that should be opened next
 }
 
 // open opens a file of a part. It returns false if the file is not wanted.
@@ -74,21 +74,11 @@ type request struct {
 	err    error
 }
 
-// hasFailed reports whether the request has already ended with an error.
-func (r *request) hasFailed() bool {
-	select {
-	case <-r.done:
-		return r.err != nil
-	default:
-		return false
-	}
-}
-
 // queue downloads the objects of one part for one reader, and owns the goroutines that do so.
 type queue struct {
 	part    *part
 	plan    []int      // the indexes of the objects that the reader wants, ascending
-	pending []*request // for consecutive elements of plan
+	pending []*request // started but not yet read; they match consecutive elements of plan
 	fast    bool       // the last object arrived within slowObject
 
 	ctx    context.Context
@@ -102,7 +92,7 @@ func newQueue(ctx context.Context, p *part) *queue {
 	return q
 }
 
-// add adds the objects of a range of the part's data to the plan.
+// add extends the plan with the objects that hold size bytes at offset in the part's data.
 func (q *queue) add(offset, size int64) {
 	final := min(q.part.indexOf(offset+size-1), len(q.part.data)-1)
 	for index := q.part.indexOf(offset); index <= final; index++ {
@@ -112,7 +102,7 @@ func (q *queue) add(offset, size int64) {
 	}
 }
 
-// open returns a file whose range is in the plan.
+// open returns a file that reads through q. Its range must have been passed to add.
 func (q *queue) open(about info, offset int64) *file {
 	f := &file{info: about, part: q.part, end: offset + about.Size(), queue: q}
 	f.SectionReader = io.NewSectionReader(contents{f}, offset, about.Size())
@@ -129,10 +119,11 @@ func (q *queue) stop() {
 // requests the next objects of the plan, up to the index final.
 func (q *queue) await(index, final int) *request {
 	skipped := slices.IndexFunc(q.pending, func(r *request) bool { return r.index == index })
-	if skipped < 0 || q.pending[skipped].hasFailed() { // the cause of an earlier failure may be gone
+	if skipped < 0 {
 		skipped = len(q.pending)
 	}
 	q.pending = slices.Delete(q.pending, 0, skipped)
+	prefetched := len(q.pending) > 0
 	at, _ := slices.BinarySearch(q.plan, index)
 	for _, next := range q.plan[at+len(q.pending):] {
 		if len(q.pending) == readAhead || next > final {
@@ -144,9 +135,22 @@ func (q *queue) await(index, final int) *request {
 	q.pending = slices.Delete(q.pending, 0, 1)
 	<-r.done
 	q.fast = r.err == nil && r.took < slowObject
-	if r.err != nil {
-		q.pending = nil // they are likely to fail for the same reason
+	ranAlone := !prefetched && len(q.pending) == 0
+	if r.err != nil && !ranAlone && q.ctx.Err() == nil {
+		return q.retryAlone(index)
 	}
+	return r
+}
+
+// retryAlone requests an object again after the pending requests have ended. Reading ahead must not
+// fail a download: parallel requests can fill a slow link so that one of them cannot connect, and
+// an early request can fail in an outage that is over when its object is needed.
+func (q *queue) retryAlone(index int) *request {
+	for _, other := range q.pending {
+		<-other.done
+	}
+	r := q.start(index)
+	<-r.done
 	return r
 }
 

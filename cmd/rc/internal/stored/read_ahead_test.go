@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rcd/internal/bundle"
 	"rcd/model"
 )
 
@@ -134,4 +135,46 @@ func TestAFailedReadAheadIsRequestedAgain(t *testing.T) {
 		c.down.Store(false)
 		readFiles(t, view, 60, 65, 1)
 	})
+}
+
+// congestedCluster fails one request late, if others are running beside it. That happens when they
+// fill the link, so that the request cannot connect.
+type congestedCluster struct {
+	*distantCluster
+	victim string // the hash of the object
+	asked  atomic.Int64
+}
+
+func (c *congestedCluster) ResultsObject(ctx context.Context, id string, part model.LayerPart, sum string) ([]byte, error) {
+	if sum == c.victim {
+		c.asked.Add(1)
+		time.Sleep(time.Millisecond) // lets the other requests start
+		if c.running.Load() > 0 {
+			time.Sleep(c.delay * 3 / 2)
+			return nil, errLost
+		}
+	}
+	return c.distantCluster.ResultsObject(ctx, id, part, sum)
+}
+
+func TestARequestThatFailsBesideOthersIsRepeatedAlone(t *testing.T) {
+	for _, content := range []string{"0203", "0809", "6465"} {
+		t.Run(content, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				distant, _ := openDistant(t, time.Second)
+				c := &congestedCluster{distantCluster: distant, victim: bundle.SumOf([]byte(content)).String()}
+				r, err := Open(t.Context(), c, "j-1")
+				if err != nil {
+					t.Fatal(err)
+				}
+				c.requests.Store(0)
+				view, stop := r.ReadAhead(t.Context(), everyFile)
+				defer stop()
+				readFiles(t, view, 0, 65, 1)
+				if asked, requests := c.asked.Load(), c.requests.Load(); asked != 2 || requests != 33 {
+					t.Errorf("%d attempts for the object and %d downloads, want 2 and 33", asked, requests)
+				}
+			})
+		})
+	}
 }
