@@ -65,8 +65,8 @@ func (c *Client) Prepare(ctx context.Context, n int) {
 }
 
 // KeepPrepared is like Prepare, but keeps the connections open until ctx ends, and only then
-// returns. It uses them often enough that neither side closes them as idle, replaces those that are
-// lost, and follows a new leader.
+// returns. It uses them often enough that neither side closes them as idle, and replaces those that
+// are lost. It switches to a new leader once the response to another request has named it.
 func (c *Client) KeepPrepared(ctx context.Context, n int) {
 	for ctx.Err() == nil {
 		c.Prepare(ctx, n)

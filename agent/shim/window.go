@@ -15,9 +15,9 @@ const (
 	// maxCopyWindow is the size to which the window of a copy can grow. A download moves at most one
 	// window per round trip, which is 140 MB/s at 60 ms.
 	maxCopyWindow = 8 << 20
-	// windowPeriod sizes the window of a copy: it is as large as the output that was read within
-	// this time. So it doubles with each shorter round trip until the link is full, while a slow
-	// reader keeps outputWindow and holds no more of the controllers' memory than a terminal.
+	// A copy's window equals the amount of output that was read in the last windowPeriod. If round
+	// trips are shorter than that, the window grows until the link is full. A slow reader stays at
+	// outputWindow, and so uses no more memory on controllers than a terminal does.
 	windowPeriod = 500 * time.Millisecond
 	// consumedStep is how much must be read before the shim is notified. It must be well below the
 	// window, or the job would pause without need.
@@ -46,7 +46,7 @@ type readers struct {
 	mu       sync.Mutex
 	consumed int64  // guarded by mu; everything before this offset was read
 	wake     func() // guarded by mu; called when consumed grows; may be nil
-	// recent has the steps within windowPeriod of the last one, oldest first. Guarded by mu.
+	// recent holds the latest windowPeriod of reports, oldest first. Guarded by mu.
 	recent []readStep
 }
 

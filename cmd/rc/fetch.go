@@ -228,7 +228,8 @@ func (a *app) addFetched(report *fetch.Report) {
 const fetchConnections = 3
 
 // prepareFetch keeps connections to the leader open while a job runs, so that fetchAtEnd needs no
-// handshakes. It also fills the caches of the user's identity; the fetch reports any errors.
+// handshakes. It also looks up the user's identity, which is then cached. It ignores errors,
+// because the fetch repeats a failed lookup and reports them.
 func (a *app) prepareFetch(volumes model.Volumes) (stop func()) {
 	if !a.fetches {
 		return func() {}

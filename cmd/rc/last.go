@@ -104,7 +104,8 @@ func (n *numbers) idOfLast(v *kong.Value) (string, error) {
 	if err := n.connect(); err != nil {
 		return "", err
 	}
-	// Look for a host or a service of that name meanwhile. Only one of the clients reports outages.
+	// While finding the newest job, check whether a host or a service is named "last". The check uses
+	// a client without notices, so that an outage is reported only once.
 	silent := a.conf
 	silent.Overloaded = nil
 	quiet := n.client.With(silent.WithDefaults(client.Options{Stale: a.stale}))

@@ -136,7 +136,7 @@ type side struct {
 	err     error
 	// absent is set if err only means that the rank has no such file.
 	absent bool
-	// stopReading ends the read-ahead of stored results, after offer was used or closed. It can be nil.
+	// stopReading, if not nil, ends the read-ahead. Call it after using or closing offer.
 	stopReading func()
 }
 

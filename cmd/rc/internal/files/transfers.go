@@ -17,7 +17,7 @@ import (
 type Transfers struct {
 	mu     sync.Mutex
 	byRank map[string]openListing
-	ending sync.WaitGroup // the transfer jobs that have been closed, until they have ended
+	ending sync.WaitGroup // counts transfer jobs that are closed but have not ended yet
 }
 
 // earlyClose is a transfer whose Close does not wait for the end of its job, which takes a round

@@ -117,11 +117,6 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 		return nil
 	}
 	placed := sync.OnceValue(func() error { return r.checkPlace(o) })
-	// Send these requests while the files are listed, which takes about as long as connecting. That
-	// also opens two connections: the job's output takes one, and its result needs the other.
-	var requests sync.WaitGroup
-	defer requests.Wait()
-	requests.Go(func() { _ = placed() })
 	early := r.sizeLimit
 	r.sizeLimit = sync.OnceValue(func() int64 {
 		if limit := early(); limit > 0 || placed() != nil {
@@ -129,6 +124,11 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 		}
 		return r.readSizeLimit(r.ctx) // retry, since the cluster is reachable now
 	})
+	// Check the devices and read the size limit while the files are listed. This also leaves two open
+	// connections, for streaming the job's output and for requesting its final state.
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	requests.Go(func() { _ = placed() })
 	requests.Go(func() { early() })
 	begun := time.Now()
 	err := r.storeUnchanged(o, placed)
