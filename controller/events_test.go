@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -139,8 +140,16 @@ func TestEventsHaveNoGapAcrossDeadLeaders(t *testing.T) {
 	last := r.order[len(r.order)-1]
 	for i := range c.nodes {
 		again := &eventReader{c: c, events: map[string]string{}, lastID: "1-1", asked: i}
-		if err := again.read(ctx, func(e wire.Event) bool { return e.ID == last }); err != nil {
+		if err := again.read(ctx, func(e wire.Event) bool { return e.ID == last || e.Kind == wire.EventResets }); err != nil {
 			t.Fatal(err)
+		}
+		// On an overloaded machine, slow applies trigger a snapshot. A controller that restarts from
+		// it lacks the early events, and must report that.
+		if again.resets > 0 {
+			if snapshots, _ := filepath.Glob(filepath.Join(c.nodes[i].Dir(), "raft/snapshots/*")); snapshots == nil {
+				t.Errorf("controller %d reports a gap, but has the complete log", i)
+			}
+			continue
 		}
 		from := slices.Index(again.order, r.order[0])
 		if from < 0 || !slices.Equal(again.order[from:], r.order) {
