@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -35,6 +36,12 @@ func TestTheAdviceAfterAJobWithoutItsLocalFileWorksWhenPasted(t *testing.T) {
 		err := cmd.Run()
 		t.Logf("%s\n%s", command, stderr)
 		advice := again.FindAllString(stderr.String(), -1)
+		if strings.Contains(command, "-o json") { // the command is in both hint and steps
+			if len(advice) != 2 || advice[0] != advice[1] {
+				t.Errorf("%s: got %q, want the same command twice", command, advice)
+			}
+			advice = slices.Compact(advice)
+		}
 		if err == nil || len(advice) != want {
 			t.Errorf("%s: got %v and %q, want a failure and %d commands", command, err, advice, want)
 			continue
