@@ -92,3 +92,14 @@ func TestAJobThatFillsItsDiskKeepsItsErrorAndBlamesNoGPU(t *testing.T) {
 		})
 	}
 }
+
+func TestAResultLargerThanTheFreeSpaceOfItsHostCanBeDownloaded(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"box": 64}})
+	u := c.inProject("ann")
+	// The host keeps the results of a failed job even on a full disk.
+	job := u.must(`id=$(rc run --detach sh -c '
+		head -c $(stat -f -c "%a %S" . | (read free block; echo $((free * block - 8000000)))) /dev/zero >model.pt
+		exit 1'); rc wait $id >&2 || true; echo $id`)
+	u.must("timeout 60 rc cp " + job + ":model.pt . && test $(stat -c %s model.pt) -gt 32000000")
+}
