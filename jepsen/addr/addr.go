@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"testing"
 )
 
@@ -27,6 +28,10 @@ func Local(t testing.TB, n int) []string {
 	return on(t, "127.0.0.1", 10_000, n)
 }
 
+// returned contains the addresses that this process has chosen. One may look free only because its
+// server has not started yet.
+var returned sync.Map
+
 // on chooses ports from a range of 10,000. Outgoing connections use those above 32,768.
 func on(t testing.TB, ip string, lowest, n int) []string {
 	t.Helper()
@@ -34,13 +39,16 @@ func on(t testing.TB, ip string, lowest, n int) []string {
 	for tries := 0; len(addrs) < n; tries++ {
 		l, err := net.Listen("tcp", fmt.Sprintf("%s:%d", ip, lowest+rand.IntN(10_000)))
 		if err != nil {
-			if tries == 1000 {
+			if tries >= 1000 {
 				t.Fatal(err)
 			}
 			continue
 		}
-		defer l.Close() // after the last one is found, so that they differ
-		addrs = append(addrs, l.Addr().String())
+		address := l.Addr().String()
+		_ = l.Close()
+		if _, taken := returned.LoadOrStore(address, true); !taken {
+			addrs = append(addrs, address)
+		}
 	}
 	return addrs
 }
