@@ -32,7 +32,7 @@ func (f *Fetcher) checkForce() error {
 		return err
 	case len(s.results) > 0 || f.Repeats:
 		return failure.WithSteps(&failure.Usage{Text: "--force cannot be combined with --watch, or with paths outside output volumes; run: rc fetch " + f.id + " --force"},
-			"Replace the local files: rc fetch "+f.id+" --force")
+			"Fetch all results, and move every conflicting file aside: rc fetch "+f.id+" --force")
 	case !f.mirrors() && !f.forcesVolumes:
 		return &failure.Usage{Text: "--force requires an output volume, or a single job that was submitted with --mirror from this machine; omit the flag"}
 	}
