@@ -118,7 +118,8 @@ func TestADiskWithOnlyVolumesWarnsAndIsUnknownWhileItHangs(t *testing.T) {
 			t.Errorf("the report contains a user's path: %s", text)
 		}
 		last := h.Report()
-		if h.after(2*usageEvery, func() {}); h.Report() != last {
+		h.after(2*usageEvery, func() {})
+		if h.Report() != last {
 			t.Error("the report was replaced, although nothing has changed")
 		}
 		disks = h.after(2*usageEvery, func() { h.hangs, h.free[dataDisk] = true, 700 })

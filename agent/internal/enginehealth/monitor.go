@@ -130,7 +130,8 @@ func (m *Monitor) Find(ctx context.Context) (container.Engine, error) {
 	seen := m.markEngineSeen(err == nil)
 	m.changeEngine(func() {
 		now := time.Now()
-		switch m.searched = now; {
+		m.searched = now
+		switch {
 		case errors.Is(err, container.ErrNoEngine), err != nil && !seen && m.name == "":
 			m.name, m.down, m.broken = "", nil, nil
 		case err != nil:

@@ -93,7 +93,8 @@ func (h *host) wantReport(want string) {
 	for key, value := range h.reported.Labels() {
 		labels = append(labels, key+"="+strings.ReplaceAll(value, h.root, ""))
 	}
-	if slices.Sort(labels); strings.Join(labels, " ") != want {
+	slices.Sort(labels)
+	if strings.Join(labels, " ") != want {
 		h.Errorf("the host reports %q, want %q", labels, want)
 	}
 }

@@ -129,7 +129,8 @@ func (p *probe) resolve() (string, error) {
 			return "", errLeftAlone
 		}
 		entry := filepath.Join(dir, names[0])
-		if names = names[1:]; entry == dir {
+		names = names[1:]
+		if entry == dir {
 			continue
 		}
 		target, err := p.enter(entry)

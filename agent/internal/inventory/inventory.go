@@ -164,7 +164,8 @@ func (inv *Inventory) list(ctx context.Context, account Account, userDir string)
 		}
 		return l, err
 	})
-	if l.err = err; len(l.found) > 0 {
+	l.err = err
+	if len(l.found) > 0 {
 		inv.Watch(account)
 	}
 	if err == nil {

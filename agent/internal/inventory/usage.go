@@ -110,7 +110,8 @@ func (inv *Inventory) isDue(state *accountState, f volumedir.Found, low, local b
 	if m := state.sizes[f.Dir]; m != nil && m.of.Inode == f.Inode {
 		last = *m
 	}
-	switch age := time.Since(last.at); {
+	age := time.Since(last.at)
+	switch {
 	case state.used[f.UserDir()].After(last.at), low && local:
 		return true
 	case low:

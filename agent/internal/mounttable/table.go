@@ -59,7 +59,8 @@ func Parse(text string) (t Table) {
 		}
 		m := Mount{ID: fields[0], Parent: fields[1], Device: fields[2], Point: unescaper.Replace(fields[4])}
 		m.Type, after, _ = strings.Cut(after, " ")
-		if source, _, _ := strings.Cut(after, " "); !m.IsLocal() && !m.IsAutomounter() {
+		if !m.IsLocal() && !m.IsAutomounter() {
+			source, _, _ := strings.Cut(after, " ")
 			m.Share = userInfo.ReplaceAllString(unescaper.Replace(source), "//")
 		}
 		m.Receives = slices.ContainsFunc(fields[fixedFields:], func(tag string) bool {

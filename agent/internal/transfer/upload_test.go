@@ -62,7 +62,8 @@ func (s *fakeHost) state() string {
 func (s *fakeHost) after(t *testing.T, d time.Duration, want string) {
 	t.Helper()
 	<-time.After(d)
-	if synctest.Wait(); s.state() != want {
+	synctest.Wait()
+	if s.state() != want {
 		t.Errorf("the uploads and reports are %q, want %q", s.state(), want)
 	}
 }
@@ -158,7 +159,8 @@ func TestASaveWaitsForNoOtherUploadAndFailsIfAResultChanges(t *testing.T) {
 			}
 			s.after(t, time.Second, want)
 			m.SetUploads(wire.Directories{})
-			if s.after(t, time.Second, want); len(stopped) != uploadsAtOnce {
+			s.after(t, time.Second, want)
+			if len(stopped) != uploadsAtOnce {
 				t.Errorf("%d uploads have stopped that are no longer listed", len(stopped))
 			}
 		})

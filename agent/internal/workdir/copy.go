@@ -23,7 +23,8 @@ const awaitedFor = 10 * time.Minute
 func (d *Dirs) Create(ctx context.Context, j Job) error {
 	dir := d.Path(j)
 	if !isDir(dir) { // evict nothing for a copy job that may only be downloading results
-		if _, err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2}, j.Claim); ctx.Err() != nil {
+		_, err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2}, j.Claim)
+		if ctx.Err() != nil {
 			return err // the copy job reports a full disk itself
 		}
 	}

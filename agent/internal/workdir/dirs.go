@@ -309,7 +309,8 @@ func (d *Dirs) updateOrigin(job uint64, change func(*origin)) {
 		dir := filepath.Join(root, model.JobID(job))
 		old := readOrigin(dir)
 		o := old
-		if change(&o); o != old {
+		change(&o)
+		if o != old {
 			if err := writeOrigin(dir, o, false); err != nil {
 				d.Log.Warn("failed to record the state of the files of a job", "job", job, "err", err)
 			}

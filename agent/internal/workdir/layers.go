@@ -102,7 +102,8 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 		layer.Written = func(e bundle.Entry) {
 			p.noteHidden(l.Source, e)
 			if l.Own {
-				if p.own.add(e.Path); e.Type != bundle.Dir && index().hasSourceOf(e) {
+				p.own.add(e.Path)
+				if e.Type != bundle.Dir && index().hasSourceOf(e) {
 					p.continued++
 				}
 			}

@@ -74,10 +74,12 @@ func TestWhatCostsNoWorkGoesFirst(t *testing.T) {
 	h.store(2)
 	h.running.Store(uint64(4), true)
 	const running = " j-4/data j-4/result"
-	if h.squeeze(11); h.cache.Usage().Bundles != 1 {
+	h.squeeze(11)
+	if h.cache.Usage().Bundles != 1 {
 		t.Error("the cache was deleted although a tenth was free")
 	}
-	if h.squeeze(9); h.cache.Usage().Bundles != 0 {
+	h.squeeze(9)
+	if h.cache.Usage().Bundles != 0 {
 		t.Error("the cache stays")
 	}
 	h.wantFiles("j-1/data j-1/result j-2/data j-2/result j-3/data j-3/result" + running)
@@ -97,7 +99,8 @@ func TestALargeDiskKeepsResultsDownToTheReserve(t *testing.T) {
 	const gib = 1 << 30 / unit
 	h := newHost(t, 100*gib)
 	h.finish(1, "ann", 1, 3)
-	if h.squeeze(11 * gib); h.LowDisk() != nil {
+	h.squeeze(11 * gib)
+	if h.LowDisk() != nil {
 		t.Errorf("with more than a tenth: %+v", h.LowDisk())
 	}
 	h.squeeze(2*gib + 1)
@@ -122,7 +125,8 @@ func (h *host) copes() bool {
 
 func TestADiskThatOtherFilesFillIsShortAlthoughNoResultIsAtRisk(t *testing.T) {
 	h := newHost(t, 100)
-	if h.squeeze(15); h.LowDisk() != nil || h.copes() {
+	h.squeeze(15)
+	if h.LowDisk() != nil || h.copes() {
 		t.Errorf("copes: %v, with the warning %+v", h.copes(), h.LowDisk())
 	}
 }
@@ -130,14 +134,17 @@ func TestADiskThatOtherFilesFillIsShortAlthoughNoResultIsAtRisk(t *testing.T) {
 func TestASmallDiskWarnsBeforeItsReserveUnlessInputsCanGo(t *testing.T) {
 	h := newHost(t, 100)
 	h.finish(1, "ann", 12, 1)
-	if h.squeeze(15); h.LowDisk() != nil || !h.copes() {
+	h.squeeze(15)
+	if h.LowDisk() != nil || !h.copes() {
 		t.Errorf("with inputs that make room: %+v", h.LowDisk())
 	}
-	if h.squeeze(3); h.LowDisk() == nil || h.copes() {
+	h.squeeze(3)
+	if h.LowDisk() == nil || h.copes() {
 		t.Error("no warning")
 	}
 	h.wantFiles("j-1/result")
-	if h.squeeze(21); h.LowDisk() != nil {
+	h.squeeze(21)
+	if h.LowDisk() != nil {
 		t.Errorf("with room: %+v", h.LowDisk())
 	}
 }

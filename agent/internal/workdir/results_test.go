@@ -121,7 +121,8 @@ func TestRemovingAllButTheResultsKeepsThemStored(t *testing.T) {
 	if got, want := strings.Join(others, " "), "lib/b lib main.py out/__pycache__ src/a tmp"; got != want || !h.isStored(t.Context(), dir, model.PartPaths) {
 		t.Errorf("removed %q, want %q; stored: %v", got, want, h.isStored(t.Context(), dir, model.PartPaths))
 	}
-	if h.shell(j, "echo >out/x"); h.isStored(t.Context(), dir, model.PartPaths) {
+	h.shell(j, "echo >out/x")
+	if h.isStored(t.Context(), dir, model.PartPaths) {
 		t.Error("stored after a change")
 	}
 }
@@ -137,7 +138,8 @@ func TestResultsAreReadAsTheUserOfTheJob(t *testing.T) {
 	h.shell(j, "touch a; mkdir -m 700 secret; touch secret/b")
 	var last error
 	for e, err := range h.Results(t.Context(), j, Selection{}) {
-		if last = err; string(e.Path) == "secret/b" || os.Geteuid() != 0 {
+		last = err
+		if string(e.Path) == "secret/b" || os.Geteuid() != 0 {
 			t.Errorf("got %q as user %d", e.Path, os.Geteuid())
 		}
 	}

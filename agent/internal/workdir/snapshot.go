@@ -179,7 +179,8 @@ func readerOf(dir string) (pack.ReadFunc, error) {
 func hashed(files iter.Seq2[file, error], h *versionHash) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
 		for f, err := range files {
-			if h.add(f); !yield(f.Entry, err) {
+			h.add(f)
+			if !yield(f.Entry, err) {
 				return
 			}
 		}

@@ -94,7 +94,8 @@ func (s *source) cacheFromBothEnds(ctx context.Context, missing []bundle.Ref) er
 		failed <- err
 	}()
 	err := s.cacheAll(both, missing)
-	if stop(); <-failed == nil {
+	stop()
+	if <-failed == nil {
 		return nil
 	}
 	return err

@@ -149,7 +149,8 @@ func (d *Dirs) remove(e entry, why cause) bool {
 	}
 	d.forget(e.path)
 	t := tombstone{Table: d.Table(), Job: e.job, At: time.Now().UTC().Truncate(time.Second), Cause: why}
-	if t.Cluster = cmp.Or(o.Cluster, t.Cluster); o.Unstarted {
+	t.Cluster = cmp.Or(o.Cluster, t.Cluster)
+	if o.Unstarted {
 		t.Cause = causeUnstarted
 	}
 	recorded := e.job == 0 || d.addTombstone(t) == nil // record first, because deleting can be slow

@@ -66,7 +66,8 @@ func (p *plan) loadRemote(ctx context.Context, into *unpack.Part, l model.Layer,
 	reading.Go(func() { _ = out.CloseWithError(p.job.ReadServed(ctx, r.read, out)) })
 	part, version, err := readIndex(in)
 	_ = in.Close() // closing a pipe cannot fail
-	if reading.Wait(); err != nil {
+	reading.Wait()
+	if err != nil {
 		return err
 	}
 	r.read.Version = version
@@ -234,7 +235,8 @@ func (w *stageWriter) extend(data []byte) (err error) {
 
 func (w *stageWriter) closeFile() error {
 	f := w.open
-	if w.open = nil; f == nil {
+	w.open = nil
+	if f == nil {
 		return nil
 	}
 	return f.Close()

@@ -187,7 +187,8 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 		d.Log.Warn("failed to remove files of a finished job", "dir", e.path, "err", err)
 	}
 	d.forget(e.path)
-	if left := d.measure(ctx, e); (root != nil || err != nil) && ctx.Err() == nil && !interrupted { // a retry would remove nothing more
+	left := d.measure(ctx, e)
+	if (root != nil || err != nil) && ctx.Err() == nil && !interrupted { // a retry would remove nothing more
 		left.inputs = false
 		d.remember(e.path, left)
 	}
@@ -201,7 +202,8 @@ func (d *Dirs) beginStrip(e entry, why cause) (origin, *os.Root, error) {
 	if !d.idle(e) {
 		return o, nil, nil
 	}
-	if table := d.Table(); o.Stripped.IsZero() {
+	if o.Stripped.IsZero() {
+		table := d.Table()
 		o.StrippedFor = why
 		o.Cluster, o.Stripped, o.StrippedIn = cmp.Or(o.Cluster, table.Cluster), time.Now().UTC(), table.Generation
 		if err := overwriteOrigin(e.path, o); err != nil {

@@ -147,7 +147,8 @@ func TestJobsWithOneBundleFetchItOnceForEachOwner(t *testing.T) {
 	}
 	other := h.bundle(6, "a", 5)
 	other.Owner = "bob"
-	if h.run(other, "a", 5); h.fetched.Load() != 7 {
+	h.run(other, "a", 5)
+	if h.fetched.Load() != 7 {
 		t.Errorf("another owner fetched %d objects", h.fetched.Load())
 	}
 	if info, err := os.Stat(h.cacheDir()); err != nil || info.Mode().Perm() != 0o700 {
@@ -167,7 +168,8 @@ func TestADamagedCacheIsFetchedAgain(t *testing.T) {
 	}
 	h.restart("boot 2")
 	h.fetched.Store(0)
-	if h.run(h.bundle(2, "a", 3), "a", 3); len(objects) != 4 || h.fetched.Load() != 4 {
+	h.run(h.bundle(2, "a", 3), "a", 3)
+	if len(objects) != 4 || h.fetched.Load() != 4 {
 		t.Errorf("%d objects were damaged, and %d fetched", len(objects), h.fetched.Load())
 	}
 }
