@@ -33,7 +33,8 @@ func (a engineHost) Trial(engine container.Engine, devices []string) enginehealt
 		return t
 	}
 	access := a.access(a.ctx, devices, gpu.InContainer, true)
-	if t.GPUs = access.ToolkitNames; !engine.Podman {
+	t.GPUs = access.ToolkitNames
+	if !engine.Podman {
 		t.Devices = access.ToolkitFiles
 	}
 	return t

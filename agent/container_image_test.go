@@ -37,10 +37,12 @@ func newAppJobs(t *testing.T) *appJobs {
 func (a *appJobs) start(spec model.JobSpec, command ...string) uint64 {
 	a.last++
 	a.c.want(a.last, func(s *wire.StartJob) {
-		if spec.Command, spec.Submitter = command, s.Submitter; spec.Hold != 0 {
+		spec.Command, spec.Submitter = command, s.Submitter
+		if spec.Hold != 0 {
 			s.Lease = spec.Hold
 		}
-		if s.JobSpec = spec; spec.Note != onHost {
+		s.JobSpec = spec
+		if spec.Note != onHost {
 			s.Image = a.Name
 		}
 	})

@@ -88,7 +88,8 @@ func (s *resultsServer) JobLayers(context.Context, string) (layers wire.Layers, 
 }
 
 func (s *resultsServer) ResultsObject(_ context.Context, _ string, _ model.LayerPart, sum string) (object []byte, _ error) {
-	if s.with(func() { object = s.objects[sum] }); object == nil {
+	s.with(func() { object = s.objects[sum] })
+	if object == nil {
 		return nil, client.ErrBundleLost
 	}
 	return object, nil

@@ -96,13 +96,15 @@ func TestAFaultThatStillHoldsIsReportedAgain(t *testing.T) {
 		if h := a.Hello(); len(h.Faults) != 2 || slices.ContainsFunc(h.Passed, func(p model.PassedCheck) bool { return p.Check == model.CheckDriver }) {
 			t.Errorf("scan %d: faults %v, passed %v", scan, h.Faults, h.Passed)
 		}
-		if ack(a); len(a.Faults()) != 0 {
+		ack(a)
+		if len(a.Faults()) != 0 {
 			t.Errorf("scan %d: %v after the ack", scan, a.Faults())
 		}
 	}
 	a.lookAtGPUs(t)
 	lib.show(rack("ab"), nil)
-	if a.lookAtGPUs(t); len(a.Faults()) != 0 {
+	a.lookAtGPUs(t)
+	if len(a.Faults()) != 0 {
 		t.Errorf("%v after the repair", a.Faults())
 	}
 }

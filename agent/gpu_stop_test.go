@@ -77,7 +77,8 @@ func TestAJobOnASimulatedDeviceHasItsUtilisation(t *testing.T) {
 	j := a.hold(t, 1, 0, "sim")
 	await.Poll{Interval: 100 * time.Millisecond}.True(t, "a sample", func() bool { return a.health.Resources(key{1, 1}.onGPUs()).GPUSamples > 0 })
 	withHost := model.Outcome{Used: &model.Resources{PeakHostBytes: 7}}
-	if a.addGPUFigures(&job{key: key{1, 1}}, &withHost); withHost.Used.PeakHostBytes != 7 || withHost.Used.GPUSamples == 0 {
+	a.addGPUFigures(&job{key: key{1, 1}}, &withHost)
+	if withHost.Used.PeakHostBytes != 7 || withHost.Used.GPUSamples == 0 {
 		t.Errorf("with the figure of a shim: %+v", withHost.Used)
 	}
 	o := j.finish(t)

@@ -34,7 +34,8 @@ func (a *agent) prepareStop(j *job, spec *shim.Spec) {
 			expects = expects || outer.Stop.File != ""
 		}
 		if j.ownProgram { // rcd sshd and rcd forward have no work to save
-			if expects = false; spec.Stop.OuterSignal != "" || spec.Env[model.GraceSignalEnv] != "" {
+			expects = false
+			if spec.Stop.OuterSignal != "" || spec.Env[model.GraceSignalEnv] != "" {
 				spec.Env[model.GraceSignalEnv] = ""
 			}
 		}

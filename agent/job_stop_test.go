@@ -46,7 +46,8 @@ func newStopTest(t *testing.T) *stopTest {
 func (s *stopTest) launch(job uint64, signal, script string, change func(*wire.Order)) {
 	s.t.Helper()
 	o := order(wire.OrderStart, job, 1, sh(script)...)
-	if o.Start.Cwd = s.dir; signal != "" {
+	o.Start.Cwd = s.dir
+	if signal != "" {
 		o.Start.Env = map[string]string{model.GraceSignalEnv: signal}
 	}
 	if change != nil {

@@ -69,7 +69,8 @@ func TestPodmanRunsWithoutTheProfileThatBlocksSignals(t *testing.T) {
 
 func TestAContainerCanOpenManyFiles(t *testing.T) {
 	var p Program
-	if p.InheritLimits(); p.OpenFiles.Soft < min(65536, p.OpenFiles.Hard) || p.OpenFiles.Hard == 0 {
+	p.InheritLimits()
+	if p.OpenFiles.Soft < min(65536, p.OpenFiles.Hard) || p.OpenFiles.Hard == 0 {
 		t.Errorf("the limit is %+v", p.OpenFiles)
 	}
 	p.OpenFiles, p.Options = Limit{Soft: 65536, Hard: 524288}, []string{"--ulimit=nofile=9"}

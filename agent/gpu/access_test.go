@@ -62,7 +62,8 @@ func TestWholeGPUsGetNumbersUnlessOneCouldNameAnotherGPU(t *testing.T) {
 	} {
 		lib := new(fakeLibrary).show(rack("abcd"), nil)
 		h := autoHost(t, driverTree(t, tt.kernel), lib, false)
-		if lib.show(tt.now, nil); tt.now == nil {
+		lib.show(tt.now, nil)
+		if tt.now == nil {
 			lib.show(nil, probe.ErrHung)
 		}
 		for _, run := range []struct {
@@ -220,7 +221,8 @@ func TestConfiguredFilesDecideWhichAMDGPUADeviceIs(t *testing.T) {
 		}
 		h = h.open(probe.WithAMD(new(fakeLibrary).show(rack("ab"), nil), root))
 		h.Root, h.canClose = root, func() bool { return false }
-		if h.scan(); h.UUID("gpu1") != tt.uuid || len(h.faults) > 0 {
+		h.scan()
+		if h.UUID("gpu1") != tt.uuid || len(h.faults) > 0 {
 			t.Errorf("%s: gpu1 is %q; faults %v", tt.name, h.UUID("gpu1"), h.faults)
 		}
 		for place, want := range map[Place]string{OnHost: "ROCR=1 []", InContainer: "ROCR=0 [/dev/kfd /dev/dri/renderD129]"} {

@@ -177,7 +177,8 @@ func (h holding) indexes(gpus []probe.GPU) []string {
 		}
 	}
 	// Programs such as vLLM pass the numbers to the driver, too.
-	if slices.Sort(indexes); len(places) != len(h.nvidia) || !slices.Equal(places, indexes) {
+	slices.Sort(indexes)
+	if len(places) != len(h.nvidia) || !slices.Equal(places, indexes) {
 		return nil
 	}
 	var numbers []string

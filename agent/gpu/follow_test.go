@@ -50,7 +50,8 @@ func TestANewCardAnswersTheFaultOfTheMissingOne(t *testing.T) {
 		t.Errorf("faults %v, with a check %v", w.faults, w.checked)
 	}
 	lib.show(swapped(rack("abc"), 1, "x"), nil)
-	if w.scan(); w.changes != 1 || w.UUID("gpu1") != "GPU-b" {
+	w.scan()
+	if w.changes != 1 || w.UUID("gpu1") != "GPU-b" {
 		t.Errorf("%d changes; gpu1 is %s before the agent has started over", w.changes, w.UUID("gpu1"))
 	}
 	w.start(lib, "")
@@ -78,17 +79,20 @@ func TestALeaseKeepsOtherFormsOfItsGPUOutOfThePool(t *testing.T) {
 			w.start(lib.show(tt.before, nil), "")
 			w.leased = []string{tt.leased}
 			lib.show(tt.after, nil)
-			if w.scan(); w.changes != 0 {
+			w.scan()
+			if w.changes != 0 {
 				t.Error("the list has changed under the lease")
 			}
 			w.want("under the lease", tt.during)
 			w.start(lib, "")
 			w.want("after a restart", tt.during)
 			w.leased = nil
-			if w.scan(); w.changes != 1 {
+			w.scan()
+			if w.changes != 1 {
 				t.Errorf("%d changes after the lease", w.changes)
 			}
-			if w.start(lib, ""); w.usable() != tt.then {
+			w.start(lib, "")
+			if w.usable() != tt.then {
 				t.Errorf("after the lease: usable %q, want %q", w.usable(), tt.then)
 			}
 		})
@@ -125,10 +129,12 @@ func TestInstancesMayBeCreatedLate(t *testing.T) {
 
 				w.start(lib.show(tt.gpus, nil), "third")
 				time.Sleep(silentFor)
-				if w.scan(); w.changes != 1 {
+				w.scan()
+				if w.changes != 1 {
 					t.Errorf("%d changes after the wait", w.changes)
 				}
-				if w.start(lib, "third"); w.usable() != tt.then || !slices.Contains(w.Replaced(), "gpu0-mig1") {
+				w.start(lib, "third")
+				if w.usable() != tt.then || !slices.Contains(w.Replaced(), "gpu0-mig1") {
 					t.Errorf("never created: usable %q, replaced %v", w.usable(), w.Replaced())
 				}
 			})
@@ -144,13 +150,15 @@ func TestTheListChangesOnlyWhenItIsStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	lib.show(swapped(rack("ab"), 1, "x"), nil)
-	if w.scan(); w.changes != 0 || w.checked["gpu1"] == "" || w.usable() != "gpu0" {
+	w.scan()
+	if w.changes != 0 || w.checked["gpu1"] == "" || w.usable() != "gpu0" {
 		t.Errorf("%d changes, faults %v, usable %q", w.changes, w.checked, w.usable())
 	}
 	if err := os.RemoveAll(w.file); err != nil {
 		t.Fatal(err)
 	}
-	if w.scan(); w.changes != 1 {
+	w.scan()
+	if w.changes != 1 {
 		t.Errorf("%d changes after the repair", w.changes)
 	}
 }
@@ -178,7 +186,8 @@ func TestAutoShowsOnOneDeviceThatTheDriverIsNotReady(t *testing.T) {
 		w, lib := &watched{host: newHost(t)}, new(fakeLibrary)
 		for range 2 {
 			w.start(lib.show(nil, notReady), "")
-			if w.want("before it is", ""); len(w.checked) != 1 || w.checked["gpu0"] != notReady.Error() || len(w.faults) != 0 {
+			w.want("before it is", "")
+			if len(w.checked) != 1 || w.checked["gpu0"] != notReady.Error() || len(w.faults) != 0 {
 				t.Errorf("faults with a check %v, others %v", w.checked, w.faults)
 			}
 		}
@@ -186,7 +195,8 @@ func TestAutoShowsOnOneDeviceThatTheDriverIsNotReady(t *testing.T) {
 		w.scan()
 		w.want("while it lists no GPU", "")
 		lib.show(c.gpus, nil)
-		if w.scan(); w.changes != 1 || w.usable() != "" {
+		w.scan()
+		if w.changes != 1 || w.usable() != "" {
 			t.Errorf("%d changes, usable %q", w.changes, w.usable())
 		}
 		w.start(lib, "")

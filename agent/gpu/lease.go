@@ -160,7 +160,8 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	case s.lease == nil:
 		l = &lease{}
 	}
-	if s.responds = err == nil; err != nil {
+	s.responds = err == nil
+	if err != nil {
 		return "", err
 	}
 	sized := s.withHostMemory(use)

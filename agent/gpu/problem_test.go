@@ -72,11 +72,13 @@ func TestDevicesAreWithheldFromTheFirstScanUntilTheDriverWorks(t *testing.T) {
 				}
 			}
 			clear(w.checked)
-			if w.scan(); len(w.checked) != 0 || len(w.standing) != 2 {
+			w.scan()
+			if len(w.checked) != 0 || len(w.standing) != 2 {
 				t.Errorf("the next scan: new %v, standing %v", w.checked, w.standing)
 			}
 			lib.show(rack("ab"), nil)
-			if w.scan(); w.usable() != "gpu0 gpu1" || len(w.standing) != 0 || w.changes != 0 {
+			w.scan()
+			if w.usable() != "gpu0 gpu1" || len(w.standing) != 0 || w.changes != 0 {
 				t.Errorf("repaired: usable %q, standing %v, %d changes", w.usable(), w.standing, w.changes)
 			}
 		})

@@ -26,11 +26,13 @@ func TestAwaitExitReturnsAtTheExitOrTheDeadline(t *testing.T) {
 	never := time.Now().Add(time.Hour)
 	AwaitExit(ID{PID: id.PID, Start: id.Start - 1}, never) // an earlier process with this PID
 	deadline := time.Now().Add(5 * time.Millisecond)
-	if AwaitExit(id, deadline); time.Now().Before(deadline) {
+	AwaitExit(id, deadline)
+	if time.Now().Before(deadline) {
 		t.Error("returned before the deadline, while the process runs")
 	}
 	time.AfterFunc(5*time.Millisecond, func() { _ = cmd.Process.Kill() })
-	if AwaitExit(id, never); Alive(id) {
+	AwaitExit(id, never)
+	if Alive(id) {
 		t.Error("returned while the process runs")
 	}
 }

@@ -29,7 +29,8 @@ func TestRawInputOfACopyArrivesOnceAndInOrder(t *testing.T) {
 	if all, _, _ := output(t, h); !strings.HasPrefix(all, fmt.Sprintf("%x", sha256.Sum256(data))) {
 		t.Errorf("the process received other bytes: %q", all)
 	}
-	if in.Close(); !in.state.Raw {
+	in.Close()
+	if !in.state.Raw {
 		t.Error("the shim has not permitted raw input")
 	}
 }

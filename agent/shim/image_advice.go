@@ -215,7 +215,8 @@ func suspects(command []string, own string, hidden bool) (files []string, usesOw
 			if !inDir(word, own) {
 				continue
 			}
-			if usesOwn = true; hidden {
+			usesOwn = true
+			if hidden {
 				files = append(files, "."+strings.TrimPrefix(path.Clean(word), own))
 			}
 		case projectFiles[word] != "":

@@ -20,7 +20,8 @@ func TestAJobAboveItsMemoryLimitIsKilledAsAWhole(t *testing.T) {
 		cfg := job(t, "trap '' TERM; "+line)
 		cfg.Spec.Limits.Memory = 64 << 20
 		r := await(t, start(t, cfg))
-		if wantEnd(t, r, model.EndOutOfMemory, 137, "it needed more than its limit of 64 MiB; use less memory or raise --mem"); r.Origin != model.OriginJob {
+		wantEnd(t, r, model.EndOutOfMemory, 137, "it needed more than its limit of 64 MiB; use less memory or raise --mem")
+		if r.Origin != model.OriginJob {
 			t.Errorf("%s: origin %v", line, r.Origin)
 		}
 	}

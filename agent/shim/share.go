@@ -41,7 +41,8 @@ func (s *supervisor) newCgroup() (string, error) {
 	job := model.JobID(s.order.Spec.Job)
 	if share := s.order.Spec.Share; share != nil {
 		path, err := proc.MakeCgroupIn(*share, job, s.order.Mark, s.dir)
-		if s.usage.inLease = err == nil; err == nil {
+		s.usage.inLease = err == nil
+		if err == nil {
 			return path, nil
 		}
 		s.log.Warn("the share of the job is not enforced", "err", err)

@@ -22,7 +22,8 @@ func TestAResultHasThePeakOfMemory(t *testing.T) {
 	const buffer = 64 << 20
 	for line, code := range map[string]int{"dd if=/dev/zero of=/dev/null bs=64M count=1": 0, "dd if=/dev/zero bs=64M count=1 | false": 1} {
 		r := await(t, start(t, job(t, line)))
-		if wantEnd(t, r, model.EndExited, code, ""); r.Used == nil || r.Used.PeakHostBytes < buffer*7/8 || r.Used.PeakHostBytes > buffer*5/4 {
+		wantEnd(t, r, model.EndExited, code, "")
+		if r.Used == nil || r.Used.PeakHostBytes < buffer*7/8 || r.Used.PeakHostBytes > buffer*5/4 {
 			t.Errorf("%s: used %+v", line, r.Used)
 		}
 	}
@@ -55,7 +56,8 @@ func TestThePeakIsCompleteAfterASlowStart(t *testing.T) {
 		_, _ = unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
 	})
 	r := await(t, start(t, config(t, []string{script})))
-	if wantEnd(t, r, model.EndExited, 0, ""); r.Used == nil || r.Used.PeakHostBytes < 60<<20 {
+	wantEnd(t, r, model.EndExited, 0, "")
+	if r.Used == nil || r.Used.PeakHostBytes < 60<<20 {
 		t.Errorf("used %+v", r.Used)
 	}
 }

@@ -41,7 +41,8 @@ func (s Spec) stopSignal() model.GraceSignal {
 		if s.Stop.Default && (!own || g.Signal != 0) {
 			outer = defaultGrace()
 		}
-		if g.Before = outer.Before; !own {
+		g.Before = outer.Before
+		if !own {
 			g.Signal = outer.Signal
 		}
 	}
@@ -55,7 +56,8 @@ func (w *warning) beginStop(g model.GraceSignal, l *limit) {
 	if left, _ := l.Left(time.Now()); left > w.request.Before && !w.ofOuter {
 		w.sent = false
 	}
-	if w.request = g; g.Signal != 0 && !w.sent {
+	w.request = g
+	if g.Signal != 0 && !w.sent {
 		w.timer.Reset(0)
 	}
 }

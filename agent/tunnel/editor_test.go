@@ -60,7 +60,8 @@ func TestASessionWaitsOnlyForTheTurnOfAnotherLease(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if done(); time.Since(begun) != step.wait {
+			done()
+			if time.Since(begun) != step.wait {
 				t.Errorf("step %d has waited %v, want %v", i, time.Since(begun), step.wait)
 			}
 		}
