@@ -72,7 +72,8 @@ func (s *server) setIssuer(ctx context.Context, c *call, in wire.IssuerRequest) 
 	issuer := model.Issuer{Name: c.target, URL: in.URL, Client: in.Client, NameClaim: in.NameClaim, Require: in.Require, Scopes: in.Scopes, CA: in.CA, FixedNames: in.FixedNames, ClientSecret: in.ClientSecret}
 	stop := progress.Busy(ctx, issuerWithin)
 	err := s.Issuers.Check(ctx, &issuer)
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		return nil, refuse(wire.CodeIssuerUnavailable, "%s; check the URL, and for a private CA use --ca", oneLine(err.Error(), reasonBytes))
 	}
 	_, err = s.propose(ctx, c, &command.IssuerSet{Issuer: issuer})

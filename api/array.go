@@ -325,7 +325,8 @@ func (v *view) queueByArray(who Identity, limit int) wire.Queue {
 	out := wire.Queue{Total: v.Counts().Queued, Jobs: []wire.JobView{}, MoreArrays: max(len(arrays)-limit, 0)}
 	sought := map[uint64]int{} // index in out.Arrays of each array whose next queued job is not yet found
 	for i, a := range arrays[:min(len(arrays), limit)] {
-		if out.Arrays = append(out.Arrays, wire.QueuedArray{Array: wireArray(a)}); a.Queued > 0 {
+		out.Arrays = append(out.Arrays, wire.QueuedArray{Array: wireArray(a)})
+		if a.Queued > 0 {
 			sought[a.Number] = i
 		}
 	}

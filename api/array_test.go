@@ -197,7 +197,8 @@ func TestAnInvalidArrayCreatesNothing(t *testing.T) {
 			t.Helper()
 			before := c.jobCount()
 			resp, raw := n.do("POST", "/v1/arrays", clientToken, body, headers...)
-			if wantError(t, resp, raw, status, code); c.jobCount() != before {
+			wantError(t, resp, raw, status, code)
+			if c.jobCount() != before {
 				t.Errorf("%.200s has created jobs", body)
 			}
 		}

@@ -144,7 +144,8 @@ func (a *abridger) wireJob(j *model.Job) wire.Job {
 	row := *j
 	row.Template, row.Env, row.Cwd, row.Mounts, row.Notify, row.After = nil, nil, "", nil, nil, nil
 	row.Secrets, row.Setup = nil, ""
-	if row.Entrypoint = textfmt.Ellipsis(j.Entrypoint, maxShownText); len(j.Command) > 0 {
+	row.Entrypoint = textfmt.Ellipsis(j.Entrypoint, maxShownText)
+	if len(j.Command) > 0 {
 		row.Command = []string{textfmt.Ellipsis(j.Command[0], maxShownText), "…"}
 	}
 	out := wireJob(a.who, &row)

@@ -100,7 +100,8 @@ func seenWithSlots(t *testing.T, slots int) map[string]string {
 		c.must(&command.DeviceRetire{Host: "far"})
 		read("retired")
 		for _, r := range eventlog.All(n.events) {
-			if event, err := r.WireEvent(1); r.Topic() != "" {
+			event, err := r.WireEvent(1)
+			if r.Topic() != "" {
 				event.ID = "" // the ID depends on the event's position in its Raft log entry
 				raw, _ := json.Marshal(event)
 				seen["events"] += string(raw) + "\n"

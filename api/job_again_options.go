@@ -171,11 +171,14 @@ func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 // reselect updates the request for a rerun whose changes give a new selector (device filter) or a
 // new number of GPUs, devices or hosts.
 func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
-	if named := strings.Split(in.DeviceID, ","); in.DeviceID != "" {
-		if in.NoGPU = model.IsSlot(named[0]); len(named) > 1 {
+	if in.DeviceID != "" {
+		named := strings.Split(in.DeviceID, ",")
+		in.NoGPU = model.IsSlot(named[0])
+		if len(named) > 1 {
 			in.Count = len(named)
 		}
-		if in.Selector = ""; by.Selector == "" && !in.NoGPU {
+		in.Selector = ""
+		if by.Selector == "" && !in.NoGPU {
 			in.Selector = anyGPU
 		}
 	}

@@ -9,7 +9,8 @@ import (
 
 // addKept sets the fields of out that describe devices retained by --keep after a failure.
 func addKept(out *wire.Job, j *model.Job) {
-	if out.NotKept = j.NotKept; j.Takeover != nil {
+	out.NotKept = j.NotKept
+	if j.Takeover != nil {
 		out.TakesOver = model.JobID(j.Takeover.Hold)
 	}
 	out.EndBy = endBy(j)

@@ -159,7 +159,8 @@ func (b *psBody) encode(ctx context.Context) (parts [][]byte, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if part = part[:len(part)-len("]")]; len(parts) == 1 {
+		part = part[:len(part)-len("]")]
+		if len(parts) == 1 {
 			part = part[len("["):]
 		} else {
 			part[0] = ','

@@ -67,7 +67,8 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 		if j := v.Job(ref.Job); j == nil || j.State != model.JobAssigned || j.Lease != ref.Lease {
 			return admitJobIn(v.View, r, claimed)
 		}
-		if s.await(ctx, interest{job: ref.Job}, eventlog.After(v.Index())); !pause(ctx) {
+		s.await(ctx, interest{job: ref.Job}, eventlog.After(v.Index()))
+		if !pause(ctx) {
 			return Identity{}, refuse(wire.CodeOverloaded, "the host of job %s has not reported its start yet; try again", model.JobID(ref.Job))
 		}
 	}

@@ -231,7 +231,8 @@ func TestNoRequestStoresTheTokenOfAJob(t *testing.T) {
 			{"/v1/arrays", fmt.Sprintf(`{"job":{"device_id":"box:gpu1","command":["echo","{x}"]},"each":[{"name":"x","values":[%q]}]}`, token)},
 		} {
 			resp, raw := n.do("POST", request[0], "rc_ann", request[1])
-			if wantError(t, resp, raw, 400, wire.CodeBadRequest); !strings.Contains(raw, jobtoken.Env) || c.machine.Index() != before {
+			wantError(t, resp, raw, 400, wire.CodeBadRequest)
+			if !strings.Contains(raw, jobtoken.Env) || c.machine.Index() != before {
 				t.Errorf("%s: %s, index %d", request[1], raw, c.machine.Index())
 			}
 		}

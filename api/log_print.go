@@ -182,7 +182,8 @@ func addNames(line *journal.Line, v reflect.Value) {
 			if !field.mayName {
 				continue
 			}
-			switch value := v.Field(i); field.Name {
+			value := v.Field(i)
+			switch field.Name {
 			case "Job", "Hold":
 				if value.CanUint() && value.Uint() != 0 {
 					line.Jobs = append(line.Jobs, model.JobID(value.Uint()))

@@ -59,7 +59,8 @@ func TestTheFirstKeyEndsTheStreamsOfOtherUsers(t *testing.T) {
 			{Type: wire.FrameInput, Stream: wire.StreamStdin, Payload: []byte("x")},
 		} {
 			err := wire.WriteFrame(conn, frame)
-			if time.Sleep(time.Second); err != nil || c.job(1).Typed != (frame.Type == wire.FrameInput) {
+			time.Sleep(time.Second)
+			if err != nil || c.job(1).Typed != (frame.Type == wire.FrameInput) {
 				t.Errorf("after a frame %s: private is %v, error %v", frame.Type, c.job(1).Typed, err)
 			}
 		}

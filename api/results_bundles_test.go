@@ -78,7 +78,8 @@ func (n *node) BeginBundle(_ context.Context, owner string, manifest []byte) (mi
 
 func (n *node) PutBundleObject(_ context.Context, owner string, _, sum bundle.Sum, object []byte) error {
 	var blocked chan struct{}
-	if n.cluster.shelf.set(func() { blocked = n.cluster.shelf.blocked }); blocked != nil {
+	n.cluster.shelf.set(func() { blocked = n.cluster.shelf.blocked })
+	if blocked != nil {
 		<-blocked
 	}
 	if !n.Leader().Self {
@@ -154,7 +155,8 @@ func (n *node) bundleRefusal(pattern string, status int, code string) {
 	}
 	before := n.cluster.machine.Digest()
 	resp, raw := n.do(method, path, clientToken, body)
-	if wantError(t, resp, raw, status, code); n.cluster.machine.Digest() != before {
+	wantError(t, resp, raw, status, code)
+	if n.cluster.machine.Digest() != before {
 		t.Errorf("%s changed the lease table", pattern)
 	}
 }

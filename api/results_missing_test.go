@@ -38,7 +38,8 @@ func TestAHostListsAllNamesOfANarrowedSourceButReadsNoOtherFile(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _ = resp.Body.Close(); resp.StatusCode != want {
+			_ = resp.Body.Close()
+			if resp.StatusCode != want {
 				t.Errorf("%q: %s, want %d", query, resp.Status, want)
 			}
 		}

@@ -25,7 +25,8 @@ func TestAnUnknownFieldIsNamedWithTheNearestOne(t *testing.T) {
 		if err := c.decode(&in); err != nil || in.Cwd != "/w" || !slices.Equal(c.warnings, []string{warning}) {
 			t.Errorf("%s: %+v, %q, error %v", name, in, c.warnings, err)
 		}
-		if c.strict = true; !strings.Contains(fmt.Sprint(c.decode(&in)), want) {
+		c.strict = true
+		if !strings.Contains(fmt.Sprint(c.decode(&in)), want) {
 			t.Errorf("%s: strict: %v", name, c.decode(&in))
 		}
 	}

@@ -288,7 +288,8 @@ func TestConcurrentStatusRequestsShareOneQueryOfTheControllers(t *testing.T) {
 			requests.Go(func() {
 				r, w := httptest.NewRequest("GET", "/v1/status", nil), httptest.NewRecorder()
 				r.Header.Set("Authorization", "Bearer "+clientToken)
-				if handler.ServeHTTP(w, r); w.Code != http.StatusOK {
+				handler.ServeHTTP(w, r)
+				if w.Code != http.StatusOK {
 					t.Errorf("%d %s", w.Code, w.Body)
 				}
 			})
@@ -348,7 +349,8 @@ func TestALongSearchOfTheLogSharesItsSlot(t *testing.T) {
 		if resp, raw := n.do("GET", "/v1/ps", otherToken, ""); resp.StatusCode != http.StatusOK {
 			t.Errorf("another user: %d %s", resp.StatusCode, raw)
 		}
-		if search.Wait(); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "j-100") {
+		search.Wait()
+		if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "j-100") {
 			t.Errorf("the search: %d %s", w.Code, w.Body)
 		}
 	})

@@ -93,7 +93,8 @@ func (s *server) serveCall(w http.ResponseWriter, r *http.Request) {
 		r.Header.Set("Authorization", "Bearer "+to.Token)
 	}
 	s.handle(model.RoleViewer, func(w http.ResponseWriter, r *http.Request, who Identity) error {
-		if r.Header.Del("Authorization"); to.Forwarded && ofProgram != nil {
+		r.Header.Del("Authorization")
+		if to.Forwarded && ofProgram != nil {
 			r.Header["Authorization"] = ofProgram
 		}
 		refused, err := s.call(w, r, who, to)

@@ -135,7 +135,8 @@ func TestChangesOfServicesAreAudited(t *testing.T) {
 		c.allowServiceChanges()
 		var got []string
 		for _, r := range (&server{}).serviceRoutes() {
-			if method, path, body, _ := sample(r); r.write != nil {
+			method, path, body, _ := sample(r)
+			if r.write != nil {
 				n.wants(200, method, path, clientToken, body)
 				changes := n.audits("").Changes
 				got = append(got, brief(changes[len(changes)-1]))
@@ -189,7 +190,8 @@ func TestAnInvalidServiceIsRefused(t *testing.T) {
 			n.refuses(wire.CodeBadRequest, "PUT", qwenPath, clientToken, serviceWith(submitAfter(field)))
 		}
 		resp, raw := n.do("PUT", qwenPath, clientToken, serviceWith(submitTrue), wire.HeaderStartWithin, "1000")
-		if wantError(t, resp, raw, 400, wire.CodeBadRequest); c.machine.Digest() != before {
+		wantError(t, resp, raw, 400, wire.CodeBadRequest)
+		if c.machine.Digest() != before {
 			t.Error("a refused request changed the lease table")
 		}
 		for code, job := range map[command.Code]string{
@@ -251,7 +253,8 @@ func TestSetAndStartCheckTheJobAgainstTheCluster(t *testing.T) {
 				n.submit(submitResults)
 				c.runMember(1, "", 0)
 				n.wants(200, "PUT", qwenPath, clientToken, serviceWith(tt.job))
-				if n.wants(200, "POST", qwenPath+"/stop", clientToken, ""); !c.job(2).State.Terminal() {
+				n.wants(200, "POST", qwenPath+"/stop", clientToken, "")
+				if !c.job(2).State.Terminal() {
 					c.finish(2, model.EndExited, 0, "")
 				}
 				tt.change(c, n)
@@ -270,7 +273,8 @@ func TestAnOlderClusterRefusesServices(t *testing.T) {
 		c.allowBundles()
 		c.nodes["c1"].heldLevel = command.LevelServices - 1
 		for _, r := range (&server{}).serviceRoutes() {
-			if method, path, body, _ := sample(r); r.write != nil {
+			method, path, body, _ := sample(r)
+			if r.write != nil {
 				n.refuses(command.FeatureRefused, method, path, clientToken, body)
 			}
 		}

@@ -86,7 +86,8 @@ func TestTheMovesMakeEachPlacementSurvive(t *testing.T) {
 			}
 			for _, m := range s.Moves {
 				moved := &peers[slices.Index(peerIDs(peers), m.Controller)]
-				if moved.Rack = m.To; m.To == "" {
+				moved.Rack = m.To
+				if m.To == "" {
 					moved.Rack = "new for " + m.Controller
 				}
 			}

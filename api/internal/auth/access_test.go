@@ -43,7 +43,8 @@ func TestReplacedTokensLoseAccess(t *testing.T) {
 		time.Sleep(2 * checkEvery)
 		cancel()
 		<-ended
-		if slices.Sort(closed); !slices.Equal(closed, []string{"bob", "eve"}) {
+		slices.Sort(closed)
+		if !slices.Equal(closed, []string{"bob", "eve"}) {
 			t.Errorf("%q were closed", closed)
 		}
 		if _, ok := access.Identify("bob"); ok {

@@ -113,7 +113,8 @@ func removeDashboardCookie(h http.Header) {
 			remaining = append(remaining, cookie)
 		}
 	}
-	if h.Del("Cookie"); len(remaining) > 0 {
+	h.Del("Cookie")
+	if len(remaining) > 0 {
 		h.Set("Cookie", strings.Join(remaining, "; "))
 	}
 }

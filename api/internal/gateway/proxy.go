@@ -79,7 +79,8 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 		result = Unavailable
 		return refused
 	case x.stream == nil && !errors.Is(err, session.ErrCallCut):
-		if result = Unavailable; r.Context().Err() != nil { // this controller is stopping, or the client disconnected
+		result = Unavailable
+		if r.Context().Err() != nil { // this controller is stopping, or the client disconnected
 			return errNoLeader
 		}
 		return refusal(wire.CodeBadRequest, 0, "the request was not sent: %v", err)
