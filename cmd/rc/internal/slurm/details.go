@@ -58,7 +58,8 @@ func detailsOf(j *wire.Job, r *jobRecord) jobDetails {
 	d.tasks, d.cpusPerTask = cmp.Or(b.Tasks, r.nodes), max(b.CPUsPerTask, 1)
 	d.cpus = max(d.cpus, d.tasks, b.CPUs*r.nodes)
 	paths := b.Paths(j, r.firstHost(), d.restarts)
-	if d.dir = paths.Dir; b.Attached {
+	d.dir = paths.Dir
+	if b.Attached {
 		d.isBatch, d.command = false, strings.Join(b.AttachedCommand(), " ")
 		return d
 	}

@@ -60,7 +60,8 @@ func getopt(known []option, args []string, stopAtWord bool) (options []given, wo
 			} else {
 				g.value, g.hasValue, rest = rest[1:], len(rest) > 1, ""
 			}
-			switch g.long = o.long; {
+			g.long = o.long
+			switch {
 			case err != nil:
 				return nil, nil, err
 			case o.argument == noValue && g.hasValue:

@@ -30,12 +30,14 @@ func TestOptionsAreReadAsByGetoptLong(t *testing.T) {
 		options, words, err := getopt(known, strings.Fields(c.line), c.stop)
 		got := ""
 		for _, o := range options {
-			if got += o.long; o.hasValue {
+			got += o.long
+			if o.hasValue {
 				got += "=" + o.value
 			}
 			got += " "
 		}
-		if got += fmt.Sprint(words); err != nil {
+		got += fmt.Sprint(words)
+		if err != nil {
 			got = err.Error()
 		}
 		if got != c.want {

@@ -281,7 +281,8 @@ func foldPending(records []jobRecord) (folded []jobRecord) {
 		if r.picked && len(tasks[array]) == 1 {
 			continue
 		}
-		if r.folded = rangesText(tasks[array]); r.atOnce > 0 {
+		r.folded = rangesText(tasks[array])
+		if r.atOnce > 0 {
 			r.folded += "%" + strconv.Itoa(r.atOnce)
 		}
 	}

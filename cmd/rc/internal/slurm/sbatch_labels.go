@@ -42,7 +42,8 @@ func readInventory(ctx context.Context, api *client.Client) (all inventory, err 
 					d[l.Key] = l.Value
 				}
 			}
-			if d["host"] = v.Device.Host; slots {
+			d["host"] = v.Device.Host
+			if slots {
 				d[model.SlotLabel] = "true"
 			}
 			if !v.NotDeclared {

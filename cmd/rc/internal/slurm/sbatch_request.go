@@ -67,7 +67,8 @@ func (c *Call) readSubmission(s *sbatchSettings, options []given, words []string
 	r = &submission{}
 	line := sbatchSettings{subset: s.subset}
 	line.add(fromCommandLine, "", options)
-	switch wrap := line.text("wrap"); {
+	wrap := line.text("wrap")
+	switch {
 	case line.has("wrap") && len(words) > 0:
 		return nil, fmt.Errorf("--wrap cannot be combined with a script or arguments, such as %.40q; put the whole command in quotes", words[0])
 	case line.has("wrap"):
@@ -179,7 +180,8 @@ func (r *submission) setNotify(s *sbatchSettings, own string) {
 			r.notify = append(r.notify, name)
 		}
 	}
-	if r.notifySelf = r.notify == nil; len(r.notify) > model.MaxNotify || model.CheckSubmitter(strings.Join(r.notify, "")) != nil {
+	r.notifySelf = r.notify == nil
+	if len(r.notify) > model.MaxNotify || model.CheckSubmitter(strings.Join(r.notify, "")) != nil {
 		s.reject("mail-user", fmt.Errorf("too many names, or a name is too long or not printable; specify at most %d", model.MaxNotify))
 	}
 }
@@ -241,12 +243,14 @@ func (r *submission) setDirectory(s *sbatchSettings) error {
 			s.reject("chdir", errors.New("results must be in the job directory; remove --chdir, or give a relative path"))
 		}
 	case !s.has("sync") && r.results.sources == nil && r.results.paths != nil:
-		if r.Synced = true; r.Dir != "." {
+		r.Synced = true
+		if r.Dir != "." {
 			s.reject("chdir", errors.New("the job starts in an empty directory; send your files with --sync"))
 		}
 		r.notes = append(r.notes, "with --results, the job starts in an empty directory; add --sync=. to send your files")
 	case s.has("sync") || r.results.needsDirectory():
-		if r.Synced = true; !filepath.IsLocal(r.Dir) {
+		r.Synced = true
+		if !filepath.IsLocal(r.Dir) {
 			s.reject("chdir", errors.New("the path is outside the --sync directory; use a subdirectory or an absolute path"))
 		}
 	case !path.IsAbs(r.SubmitDir):
@@ -274,7 +278,8 @@ func (r *submission) resolve(ctx context.Context, s *sbatchSettings, connect fun
 	} else if err != nil {
 		s.reject("from", err)
 	}
-	if r.place(s, all); len(r.dependency.ok)+len(r.dependency.any) == 0 {
+	r.place(s, all)
+	if len(r.dependency.ok)+len(r.dependency.any) == 0 {
 		return nil
 	}
 	cluster, err := connect()
@@ -368,7 +373,8 @@ func (r *submission) members() *client.ArrayOptions {
 // tooLarge returns the error for a payload of size bytes. It names the largest part.
 func (r *submission) tooLarge(size int, limit string) error {
 	next := "move the data in the script into a file that it reads"
-	if script := len((&runner.Batch{Script: r.Script}).Encode()); len((&runner.Batch{Args: r.Args}).Encode()) > size/2 {
+	script := len((&runner.Batch{Script: r.Script}).Encode())
+	if len((&runner.Batch{Args: r.Args}).Encode()) > size/2 {
 		next = "pass the arguments in a file"
 	} else if script < size/2 && len(r.Env) > 0 {
 		largest := slices.MaxFunc(r.Env, func(a, b []byte) int { return cmp.Compare(len(a), len(b)) })
@@ -418,10 +424,12 @@ func (r *submission) runLine() string {
 	number("--at-once", r.array.atOnce, 1)
 	flag("--after", strings.Join(r.after, ","))
 	flag("--after-any", strings.Join(r.afterAny, ","))
-	if flag("--notify", strings.Join(r.notify, ",")); r.notifySelf {
+	flag("--notify", strings.Join(r.notify, ","))
+	if r.notifySelf {
 		words = append(words, "--notify")
 	}
-	if flag("--image", r.image); r.Container {
+	flag("--image", r.image)
+	if r.Container {
 		words = append(words, "--entrypoint", "''")
 	}
 	for _, mount := range r.mounts {
@@ -430,13 +438,16 @@ func (r *submission) runLine() string {
 	for _, p := range r.results.paths {
 		flag("--results", p)
 	}
-	if flag("--from", strings.Join(r.results.sources, ",")); r.results.none {
+	flag("--from", strings.Join(r.results.sources, ","))
+	if r.results.none {
 		words = append(words, "--no-results")
 	}
-	if flag("--setup", r.setup); r.rebuild {
+	flag("--setup", r.setup)
+	if r.rebuild {
 		words = append(words, "--rebuild")
 	}
-	if flag("--sync", r.sync); r.Dir != "." {
+	flag("--sync", r.sync)
+	if r.Dir != "." {
 		flag("--cwd", r.Dir)
 	}
 	words = append(words, "--")

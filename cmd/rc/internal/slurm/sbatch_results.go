@@ -28,11 +28,13 @@ func readResultsRequest(s *sbatchSettings) (q resultsRequest) {
 		switch o.long {
 		case "results":
 			paths, err := job.ResultPaths(o.String(), []string{o.value})
-			if q.paths = append(q.paths, paths...); err != nil {
+			q.paths = append(q.paths, paths...)
+			if err != nil {
 				s.problems = append(s.problems, errors.New(failure.Of(err).Message))
 			}
 		case "from":
-			if q.sources = append(q.sources, splitOutsideBrackets(o.value)...); strings.Trim(o.value, ",") == "" {
+			q.sources = append(q.sources, splitOutsideBrackets(o.value)...)
+			if strings.Trim(o.value, ",") == "" {
 				s.reject("from", errors.New("the job ID is missing; use the number that sbatch printed"))
 			}
 		}

@@ -104,7 +104,8 @@ func (s *sbatchSettings) readDirectives(script string) {
 	var late, foreign bool // each is named once
 	known := s.subset.options()
 	for line := range strings.Lines(script) {
-		if number++; len(s.problems) > maxProblems {
+		number++
+		if len(s.problems) > maxProblems {
 			return
 		}
 		where, trimmed := fmt.Sprintf("line %d", number), strings.TrimSpace(line)

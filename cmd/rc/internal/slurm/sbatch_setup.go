@@ -39,7 +39,8 @@ var ofHost = []string{"PATH", "HOME", "USER", "LOGNAME", "PWD", "TMPDIR", "VIRTU
 // addSetup adds the set-up to a job. The host builds before the payload is read, so the exported variables on
 // which an environment depends also become variables of the job.
 func (r *submission) addSetup(o *client.SubmitOptions) {
-	if o.Setup, o.Rebuild = r.setup, r.rebuild; r.setup == "" {
+	o.Setup, o.Rebuild = r.setup, r.rebuild
+	if r.setup == "" {
 		return
 	}
 	var named []string

@@ -387,7 +387,8 @@ func TestAJobHasTheCPUsOfItsRequestOrOfItsWholeHost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.place(s, all); r.CPUs != want {
+		r.place(s, all)
+		if r.CPUs != want {
 			t.Errorf("%s: %d CPUs, want %d", options, r.CPUs, want)
 		}
 	}

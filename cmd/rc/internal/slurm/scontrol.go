@@ -119,7 +119,8 @@ func parseScontrol(words []string) (verb scontrolVerb, args []string, err error)
 	case is(0, "version", 4):
 		return verbVersion, nil, nil
 	}
-	if words = words[:min(len(words), 2)]; !is(0, "show", 3) {
+	words = words[:min(len(words), 2)]
+	if !is(0, "show", 3) {
 		words = words[:1]
 	}
 	word, _, _ := strings.Cut(strings.ToLower(words[len(words)-1]), "=")

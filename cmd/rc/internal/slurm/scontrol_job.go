@@ -36,7 +36,8 @@ func (c *Call) showJobs(ctx context.Context, ids []string, oneLine bool) error {
 		text.WriteString("No jobs in the system\n")
 	}
 	for i := range records {
-		if lines := records[i].scontrolLines(now); oneLine {
+		lines := records[i].scontrolLines(now)
+		if oneLine {
 			text.WriteString(strings.Join(lines, " ") + "\n")
 		} else {
 			text.WriteString(strings.Join(lines, "\n   ") + "\n\n")

@@ -187,7 +187,8 @@ func (r *shellReader) redirection(closer byte, depth int) {
 	r.until("<>")
 	operator := r.skip(len(r.rest) - len(strings.TrimLeft(r.rest, "<>&|-")))
 	r.rest = strings.TrimLeft(r.rest, " \t")
-	if target := strings.Join(r.word(closer, depth), " "); operator == "<<" || operator == "<<-" {
+	target := strings.Join(r.word(closer, depth), " ")
+	if operator == "<<" || operator == "<<-" {
 		r.heredocs = append(r.heredocs, target)
 	}
 }

@@ -254,7 +254,8 @@ func printSqueue(w io.Writer, columns []squeueColumn, header bool, records []job
 	line := func(cell func(c *squeueColumn) string) {
 		for i := range columns {
 			c := &columns[i]
-			if _, _ = out.WriteString(c.before); c.text != nil { // Flush returns the error
+			_, _ = out.WriteString(c.before) // Flush returns the error
+			if c.text != nil {
 				_, _ = out.WriteString(fitColumn(cell(c), c.width, c.right, ""))
 			}
 		}

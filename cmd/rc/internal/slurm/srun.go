@@ -38,7 +38,8 @@ func (c *Call) srun(ctx context.Context, follow Follower) error {
 	if err != nil {
 		return err
 	}
-	if r.Command = command; !r.Quiet {
+	r.Command = command
+	if !r.Quiet {
 		c.reportIgnored(r.ignored)
 	}
 	return c.process().RunStep(ctx, &r.Step)
@@ -181,7 +182,8 @@ func setShape(s *layout.Shape, long, value string) (err error) {
 		s.TasksPerGPU, err = parseAmount(value)
 	case "gpu-bind":
 		kind, number, _ := strings.Cut(strings.TrimPrefix(value, "verbose,"), ":")
-		if s.Unbound = kind == "none"; kind == "per_task" {
+		s.Unbound = kind == "none"
+		if kind == "per_task" {
 			s.GPUsPerTask, err = parseAmount(number)
 		} else if kind == "single" {
 			s.TasksPerGPU, err = parseAmount(number)

@@ -35,7 +35,8 @@ type Foreground struct {
 func (f *Foreground) Prepare(t *job.Tracker) client.SubmitOptions {
 	o := f.Options
 	t.Exec, t.FirstRank = true, true
-	if report := t.Events; f.Quiet {
+	if f.Quiet {
+		report := t.Events
 		t.Events = func(e job.Event) {
 			switch e.(type) {
 			case job.Queued, job.Waiting, job.Advised:
@@ -136,7 +137,8 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 	if err != nil {
 		return err
 	}
-	if r.checkTerminal(s); len(s.problems) > 0 {
+	r.checkTerminal(s)
+	if len(s.problems) > 0 {
 		return c.reportProblems(s.problems)
 	}
 	o, err := r.submitOptions(c.getenv("PATH"))

@@ -120,7 +120,8 @@ func TestEachOptionOfSrunIsTranslatedNamedOrRefused(t *testing.T) {
 		if seen[rule.long] || (rule.short != 0 && seen[short]) {
 			t.Errorf("--%s or its letter is listed twice", rule.long)
 		}
-		if seen[rule.long], seen[short] = true, true; rule.long == "help" || rule.long == "usage" || rule.long == "version" {
+		seen[rule.long], seen[short] = true, true
+		if rule.long == "help" || rule.long == "usage" || rule.long == "version" {
 			continue
 		}
 		r, err := readStepRequest(table, []given{{rule.long, "1", true}}, new(Call).getenv) // panics without a translation

@@ -47,7 +47,8 @@ func TestAJobOnOneMachineSendsOnlyItsNameToDNS(t *testing.T) {
 	}{{"not-" + machine, "127.0.0.1", false}, {machine + ".example", "127.0.0.1", true}, {"not-" + machine, "192.0.2.1", true}} {
 		got := !c.want
 		lookUpHost = func(_ context.Context, _ string, dns bool) ([]netip.Addr, error) { got = dns; return nil, nil }
-		if resolvesForJob(t.Context(), c.name, c.master); got != c.want {
+		resolvesForJob(t.Context(), c.name, c.master)
+		if got != c.want {
 			t.Errorf("%+v: DNS is used: %v", c, got)
 		}
 	}

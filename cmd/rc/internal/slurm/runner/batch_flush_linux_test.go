@@ -18,7 +18,8 @@ func TestASIGTERMThatWasSentIsInItsChannelAfterAFlush(t *testing.T) {
 		if err := syscall.Kill(os.Getpid(), syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		if flushSignals(); len(stops) == 0 {
+		flushSignals()
+		if len(stops) == 0 {
 			t.Errorf("signal %d is late", i)
 		}
 		<-stops

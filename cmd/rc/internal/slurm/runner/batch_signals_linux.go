@@ -169,7 +169,8 @@ func (r *scriptRun) translateCause() {
 	if r.warned || !r.expects(sig) {
 		return
 	}
-	if r.warned = true; r.SignalBatch {
+	r.warned = true
+	if r.SignalBatch {
 		_ = r.script.Process.Signal(sig) // it may just have exited
 	} else {
 		r.steps.signal(sig)

@@ -101,10 +101,12 @@ func TestAnEarlySignalWaitsForTheTrapOfTheScript(t *testing.T) {
 		if got := r.expects(syscall.SIGUSR2); got != want {
 			t.Errorf("after %q: %v", commands, got)
 		}
-		if r.SignalBatch = false; r.expects(syscall.SIGUSR2) {
+		r.SignalBatch = false
+		if r.expects(syscall.SIGUSR2) {
 			t.Errorf("after %q, the tasks had no time", commands)
 		}
-		if r.started = time.Now().Add(-setupTime); !r.expects(syscall.SIGUSR2) {
+		r.started = time.Now().Add(-setupTime)
+		if !r.expects(syscall.SIGUSR2) {
 			t.Errorf("after %q, the signal is never sent", commands)
 		}
 	}

@@ -92,7 +92,8 @@ func (r *routes) connect(t *stepTask, names patternValues) {
 		t.Stdin = r.in.connects(t.ID)
 	}
 	for stream, out := range r.out {
-		if t.Masked[stream] = out.kind != toSrun; out.kind == toHostFiles {
+		t.Masked[stream] = out.kind != toSrun
+		if out.kind == toHostFiles {
 			t.Files[stream] = []byte(names.expand(out.pattern))
 		}
 	}

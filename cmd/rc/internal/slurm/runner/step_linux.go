@@ -55,7 +55,8 @@ func (c *Process) RunTasks(ctx context.Context) error {
 	case <-stops:
 		return failure.Exit(128 + syscall.SIGTERM)
 	case o := <-orders:
-		if h.stepStart = o.Start; o.Start == nil || len(o.Start.Command) == 0 {
+		h.stepStart = o.Start
+		if o.Start == nil || len(o.Start.Command) == 0 {
 			return errors.New("srun exited before it started the tasks")
 		}
 	}
