@@ -116,7 +116,8 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 	t.to.submit, t.to.sent = f.id, func() *resultfs.Results { return nil }
 	t.copy = func(_ context.Context, wanted []*result) {
 		for _, each := range wanted {
-			if staged := t.stage.of(f.id, each.Path); each.Target == "" {
+			staged := t.stage.of(f.id, each.Path)
+			if each.Target == "" {
 				r.write(staged, r.wrote[each.Path])
 				must(r.t, root.Chtimes(staged, time.Time{}, r.job.SubmittedAt))
 			}

@@ -43,7 +43,8 @@ func TestNothingIsLostOrMixed(t *testing.T) {
 			h.shell("git init -q --template=")
 		}
 		for step := range 60 {
-			if h.step(step); t.Failed() {
+			h.step(step)
+			if t.Failed() {
 				t.Fatalf("stream %d, step %d: the project has %v", stream, step, h.contents())
 			}
 		}
@@ -59,7 +60,8 @@ func TestNothingIsLostOrMixed(t *testing.T) {
 func (h *history) anyName() string { return randomNames[h.IntN(len(randomNames))] }
 
 func (h *history) step(step int) {
-	switch name := h.anyName(); h.IntN(16) {
+	name := h.anyName()
+	switch h.IntN(16) {
 	case 0:
 		h.write(name, fmt.Sprint("user", step))
 	case 1:

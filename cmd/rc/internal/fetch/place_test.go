@@ -177,7 +177,8 @@ func TestALogThatGrowsStaysTheSameFile(t *testing.T) {
 	fetch("events", "begun again")
 	text := make([]byte, 20)
 	n, err := reader.Read(text)
-	if must(t, err); string(text[:n]) != "one,two" {
+	must(t, err)
+	if string(text[:n]) != "one,two" {
 		t.Errorf("a reader of the first version gets %q, want it with its continuation", text[:n])
 	}
 	must(t, reader.Close())

@@ -62,11 +62,13 @@ func TestCopiesAreComparedOnceAfterAWatchedJobFinishes(t *testing.T) {
 	p := newMirror(t)
 	r, downloads := p.start(1, "out/log", "1"), 0
 	r.fetch(running, watching)
-	if r.fetch(running, watching, counting(&downloads)); downloads != 0 {
+	r.fetch(running, watching, counting(&downloads))
+	if downloads != 0 {
 		t.Errorf("a round of --watch downloaded %d unchanged files", downloads)
 	}
 	r.fetch(watching, counting(&downloads))
-	if r.fetch(counting(&downloads)); downloads != 1 {
+	r.fetch(counting(&downloads))
+	if downloads != 1 {
 		t.Errorf("got %d downloads after the job finished, want 1", downloads)
 	}
 }
@@ -90,7 +92,8 @@ func TestAnArrayMemberIsFinalBeforeItsArray(t *testing.T) {
 	r.plain = true
 	memberEnded := func(t *transfer) { t.endedMembers = map[string]bool{"j-1": true} }
 	r.fetch(running, memberEnded)
-	if r.fetch(running, memberEnded, counting(&downloads)); downloads != 0 {
+	r.fetch(running, memberEnded, counting(&downloads))
+	if downloads != 0 {
 		t.Errorf("downloaded %d files of a finished member again", downloads)
 	}
 }
@@ -131,10 +134,12 @@ func TestASubmissionIsRemindedOfCopiesFromARunningJob(t *testing.T) {
 		}))
 		return len(changed)
 	}
-	if r.fetch(running); lacking() != 1 {
+	r.fetch(running)
+	if lacking() != 1 {
 		t.Error("a copy from the running job counts as its final result")
 	}
-	if r.fetch(only("out")); lacking() != 0 {
+	r.fetch(only("out"))
+	if lacking() != 0 {
 		t.Error("the reminder remains after the copy was compared")
 	}
 }
@@ -163,7 +168,8 @@ func TestVolumeCopiesFromARunningJobAreCompared(t *testing.T) {
 	v.texts["out/edited"], v.texts["out/map"], v.running = "new", "new", false
 	v.fetch()
 	v.want("out/edited=mine out/edited.volume=new out/map=new out/only-edited=mine out/same=old")
-	if v.fetch(); v.downloaded != nil {
+	v.fetch()
+	if v.downloaded != nil {
 		t.Errorf("downloaded %q again", v.downloaded)
 	}
 }
@@ -178,7 +184,8 @@ func TestAVolumeIsComparedOnlyWhereTheJobMayHaveWritten(t *testing.T) {
 	v.job = first
 	v.fetch()
 	v.job, v.texts["out/map"] = parallel, "new"
-	if v.fetch(); !slices.Equal(v.downloaded, []string{"out/map"}) {
+	v.fetch()
+	if !slices.Equal(v.downloaded, []string{"out/map"}) {
 		t.Errorf("downloaded %q, want out/map", v.downloaded)
 	}
 	v.want("out/earlier=old out/map=new")

@@ -83,7 +83,8 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 	var trash, displaced string // all volumes use the same bins
 	for _, v := range f.job.Volumes {
 		scope, err := s.scopeOf(ctx, v, ranks, f.locateVolume)
-		if failed = cmp.Or(failed, err); err != nil || len(scope.requests) == 0 {
+		failed = cmp.Or(failed, err)
+		if err != nil || len(scope.requests) == 0 {
 			continue
 		}
 		// Files from a directory that the checkout no longer uses would replace newer local ones.

@@ -27,7 +27,8 @@ func indexOf(listed []files.File) listing {
 	l := listing{files: map[string]files.File{}, weights: map[string][]files.File{}}
 	for _, f := range listed {
 		l.files[f.Path] = f
-		if dir := path.Dir(f.Path); !f.Mode.IsDir() && checkpoint.IsWeights(f.Path, f.Bytes) {
+		if !f.Mode.IsDir() && checkpoint.IsWeights(f.Path, f.Bytes) {
+			dir := path.Dir(f.Path)
 			l.weights[dir] = append(l.weights[dir], f)
 		}
 	}

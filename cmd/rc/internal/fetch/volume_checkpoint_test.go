@@ -513,7 +513,8 @@ func TestTheTrashKeepsTwoVersionsOfAPath(t *testing.T) {
 		for _, bin := range bins {
 			got = append(got, v.read(path.Join(trashDir, bin.Name()), "out/model.pt"))
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			t.Errorf("with watch=%v, the trash has the versions %q, want %q", watch, got, want)
 		}
 	}

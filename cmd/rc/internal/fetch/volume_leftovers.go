@@ -157,7 +157,8 @@ func (s *leftoverSearch) isOtherSpelling(local string) bool {
 	if s.spellings == nil {
 		s.spellings, s.local = map[string][]string{}, newSpellings(s.to)
 		for name, mode := range s.modes {
-			if spelling := fetchplan.Spelling(name); !mode.IsDir() {
+			if !mode.IsDir() {
+				spelling := fetchplan.Spelling(name)
 				s.spellings[spelling] = append(s.spellings[spelling], name)
 			}
 		}

@@ -146,10 +146,12 @@ func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 	} {
 		t.Run(title, func(t *testing.T) {
 			v := newOutputVolume(t)
-			if v.set("1", name); c.before != nil {
+			v.set("1", name)
+			if c.before != nil {
 				c.before(v)
 			}
-			if v.fetch(); c.after != nil {
+			v.fetch()
+			if c.after != nil {
 				c.after(v)
 			}
 			v.remove(name)

@@ -67,7 +67,8 @@ func (t *volumeTransfer) newSource(r *result) source {
 		}
 	}
 	s = t.withNaming(s, r)
-	if s.Appended = r.appended; r.contents == last.Contents {
+	s.Appended = r.appended
+	if r.contents == last.Contents {
 		s.Appended = last.Source.Appended
 	}
 	return s

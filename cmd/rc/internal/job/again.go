@@ -95,7 +95,8 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 			return nil, client.SubmitOptions{}, err
 		}
 	}
-	if r.again = a; describe.IsArrayID(a.ID) {
+	r.again = a
+	if describe.IsArrayID(a.ID) {
 		r.Members = &client.ArrayOptions{}
 	}
 	if a.Changes.Resume && a.Changes.ResumeSaved {
@@ -113,14 +114,16 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	}
 	o.Command, o.NoWait, o.RequestID = earlier.Command, a.Changes.NoWait, a.Changes.RequestID
 	o.Image, o.Entrypoint = earlier.Image, earlier.Entrypoint // they may stand for the command
-	if o.Setup = earlier.Setup; a.Changes.Setup != nil {
+	o.Setup = earlier.Setup
+	if a.Changes.Setup != nil {
 		o.Setup = *a.Changes.Setup
 	}
 	if len(o.From) > 0 && a.Changes.From == nil && a.Changes.NoWait {
 		return nil, o, &failure.Usage{Text: fmt.Sprintf("%s starts with the results of %s, and must be able to wait for them; replace --no-wait with --timeout, or add --from ''", a.ID, o.From[0])}
 	}
 	if r.Files != "" || usesResults(o) {
-		if o.Cwd = earlier.Cwd; a.Changes.Cwd != nil {
+		o.Cwd = earlier.Cwd
+		if a.Changes.Cwd != nil {
 			o.Cwd = *a.Changes.Cwd
 		}
 	}
@@ -212,7 +215,8 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 	switch {
 	case job != nil:
 		r.reportTakeover(ctx, job)
-		if r.Members = nil; r.hold == "" {
+		r.Members = nil
+		if r.hold == "" {
 			r.Target = describe.Requested(job)
 		}
 	case errors.Is(err, client.ErrNoDevice):

@@ -219,7 +219,8 @@ func (l *arrayLogs) print(ctx context.Context, id, label string, o client.LogsOp
 	}
 	l.lines.Lock()
 	defer l.lines.Unlock()
-	if l.missing = true; !errors.Is(err, client.ErrOutputMissing) { // the output has a line for that
+	l.missing = true
+	if !errors.Is(err, client.ErrOutputMissing) { // the output has a line for that
 		l.emit(Warning{Text: fmt.Sprintf("could not read the logs of job %s: %s", id, failure.Text(err))})
 	}
 }

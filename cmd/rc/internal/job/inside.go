@@ -76,7 +76,8 @@ func (r *Tracker) warnOfOwnDirectory(in *wire.Job, o client.SubmitOptions) {
 // Enter makes o a job inside a hold or another job.
 func (r *Tracker) Enter(hold *wire.JobView, o *client.SubmitOptions) {
 	r.hold, r.Target = hold.Job.ID, hold.Job.Kind+" "+hold.Job.ID
-	if o.Hold = r.hold; hold.Job.Kind != describe.KindHold {
+	o.Hold = r.hold
+	if hold.Job.Kind != describe.KindHold {
 		o.Hold, o.Job = "", r.hold
 	}
 }

@@ -24,7 +24,8 @@ type List struct {
 // number from 1.
 func ListJobs(ctx context.Context, c *client.Client, which client.JobsOptions, since client.Since, format string) (List, error) {
 	limit, all := which.Limit, table.IsData(format)
-	if which.Limit = min(limit, pageSize); !all {
+	which.Limit = min(limit, pageSize)
+	if !all {
 		which.Limit = min(which.Limit+extraJobs, pageSize)
 	}
 	humanReadable := format == table.FormatTable || format == table.FormatText
@@ -53,7 +54,8 @@ func ListJobs(ctx context.Context, c *client.Client, which client.JobsOptions, s
 		if more && len(jobs) < limit {
 			continue
 		}
-		if list.Jobs = jobs; !all {
+		list.Jobs = jobs
+		if !all {
 			list.Jobs = client.JoinRanks(jobs)
 		}
 		// The last job may be on several hosts and continue on the next page, which may also contain only copies.

@@ -159,7 +159,8 @@ func TestSkippedChecksOfFilesAreReported(t *testing.T) {
 				r.outgoing, r.Array = &mirror.Outgoing{}, &wire.Array{ID: "a-1"}
 				var got string
 				r.Events = func(e Event) { got += e.(Warning).Text }
-				if check(r); !strings.Contains(got, "overloaded") || !strings.Contains(got, id) {
+				check(r)
+				if !strings.Contains(got, "overloaded") || !strings.Contains(got, id) {
 					t.Errorf("warning %q, want one about the overload and %s", got, id)
 				}
 			})

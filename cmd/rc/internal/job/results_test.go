@@ -62,7 +62,8 @@ func TestALongUploadIsLeftRunning(t *testing.T) {
 	job := endedWith(wire.Work{Uploading: true})
 	c, messages := reportsOf(t, job)
 	c.Now = func() time.Time { return job.FinishedAt.Add(uploadWait - 10*time.Millisecond) }
-	if c.ReportResults(t.Context(), job); !strings.Contains(messages.String(), "being stored") {
+	c.ReportResults(t.Context(), job)
+	if !strings.Contains(messages.String(), "being stored") {
 		t.Errorf("got %q, want that the upload continues", messages)
 	}
 }

@@ -155,7 +155,8 @@ func (t *serviceStart) report(ctx context.Context, s *wire.Service) {
 		if !t.loading && s.JobState != "" {
 			t.readOutput(ctx) // it has ended between two reads
 		}
-		if t.endOutput(outputWait); describe.ServiceIs(s, model.ServiceRestarting) {
+		t.endOutput(outputWait)
+		if describe.ServiceIs(s, model.ServiceRestarting) {
 			t.emit(ServiceNote{describe.ServiceSentence(s, t.Now())})
 		}
 	case !describe.ServiceIs(s, model.ServiceStarting):

@@ -96,7 +96,8 @@ func (r *Tracker) StopJob(ctx context.Context) (asked bool, err error) {
 
 // Interrupt does what an interruption means for the job, and returns an *Aborted.
 func (r *Tracker) Interrupt() error {
-	switch id := r.Job.ID; {
+	id := r.Job.ID
+	switch {
 	case r.Watching:
 		return r.abort(failure.ExitInterrupted, fmt.Sprintf("detached from job %s; it continues. "+textfmt.Step+"Follow: rc attach %s"+textfmt.Step+"Stop: rc kill %s", id, id, id))
 	case r.Job.Kind == describe.KindHold:

@@ -107,7 +107,8 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 	} else {
 		err = r.submitWithFallback(o)
 	}
-	if unfinished, listErr := awaitUnfinished(); err == nil {
+	unfinished, listErr := awaitUnfinished()
+	if err == nil {
 		markReported()
 		r.reportVolumes(o, unfinished)
 		if failure.IsOverload(listErr) {

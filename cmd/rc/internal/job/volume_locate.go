@@ -178,7 +178,10 @@ func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, 
 		})
 		if err != nil {
 			failed = err
-		} else if answered = true; status.Added {
+			continue
+		}
+		answered = true
+		if status.Added {
 			return nil
 		}
 	}

@@ -15,7 +15,8 @@ import (
 func jobOf(id, words string) *jobResults {
 	j := &jobResults{id: id, ancestors: map[string]bool{}, files: map[string]resultFile{}}
 	for word := range strings.FieldsSeq(words) {
-		switch name, version, _ := strings.Cut(word, "="); word[0] {
+		name, version, _ := strings.Cut(word, "=")
+		switch word[0] {
 		case '-':
 			j.deleted = append(j.deleted, word[1:])
 		case '<':

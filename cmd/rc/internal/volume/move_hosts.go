@@ -153,7 +153,8 @@ func (m *mover) probeShared(ctx context.Context, dir, target string, sites []sit
 	}
 	for _, s := range sites {
 		seen := m.trace(ctx, s.host, dir, probe)
-		if err = cmp.Or(err, seen.err); seen.Trace.HasProbe {
+		err = cmp.Or(err, seen.err)
+		if seen.Trace.HasProbe {
 			shared = append(shared, s)
 		}
 	}

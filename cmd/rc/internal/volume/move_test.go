@@ -63,7 +63,8 @@ func (h *mockHosts) connect(ctx context.Context, host string, operation hostOper
 		_ = filecopy.Serve(ctx, there) // the client receives the same error
 	}()
 	var injected error
-	if h.calls++; h.fault != nil {
+	h.calls++
+	if h.fault != nil {
 		injected = h.fault(h.calls, &here)
 	}
 	err := operation(here, filecopy.Options{})
@@ -102,7 +103,8 @@ func (h *mockHosts) contents(dir string) string {
 			return err
 		}
 		detail, _ := os.Readlink(name)
-		if data, _ := os.ReadFile(name); detail == "" {
+		data, _ := os.ReadFile(name)
+		if detail == "" {
 			detail = fmt.Sprintf("%d %d %.20s", info.ModTime().UnixNano(), len(data), data)
 		}
 		fmt.Fprintf(&all, "%q %v %s\n", strings.TrimPrefix(name, dir), info.Mode(), detail)
@@ -251,7 +253,8 @@ func TestAMoveSurvivesAKillAtEveryStep(t *testing.T) {
 					if call < fatal {
 						return nil
 					}
-					if *conn = (&shortConn{*conn, c.bytes, c.bytes}); call > fatal {
+					*conn = &shortConn{*conn, c.bytes, c.bytes}
+					if call > fatal {
 						_ = (*conn).Close()
 					}
 					return errKilled
@@ -263,7 +266,8 @@ func TestAMoveSurvivesAKillAtEveryStep(t *testing.T) {
 				if len(c.copies) == 1 && len(h.live()) > 1 {
 					t.Fatalf("jobs can write to %v", h.live())
 				}
-				if h.fault = nil; c.elsewhere {
+				h.fault = nil
+				if c.elsewhere {
 					l = h.laptop(c.copies...)
 				}
 				l.mustMove(c.next)

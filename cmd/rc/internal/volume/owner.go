@@ -92,7 +92,8 @@ func (s *Session) sharing(ctx context.Context, v model.Volume) (string, error) {
 			attached = slices.ContainsFunc(uses, func(l volumestate.Location) bool { return l.Role == volumestate.Attached })
 		}
 	}
-	switch slices.Sort(others); {
+	slices.Sort(others)
+	switch {
 	case len(others) > 0:
 		return fmt.Sprintf("shares with %s", strings.Join(others, " and ")), nil
 	case attached:

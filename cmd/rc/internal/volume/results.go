@@ -199,7 +199,8 @@ func (f *finder) resultsOf(ctx context.Context, id string) (*jobResults, error) 
 		return nil, errors.New(strings.Join(list.Warnings, "; "))
 	}
 	r := &jobResults{id: id, submitted: cmp.Or(job.PlaceOf(j).Submitted, j.SubmittedAt), ancestors: map[string]bool{}, files: map[string]resultFile{}}
-	if r.copySource = id + ":" + f.entry.Path; j.Cwd != "" {
+	r.copySource = id + ":" + f.entry.Path
+	if j.Cwd != "" {
 		r.copySource = id + ":" + path.Join(j.Directory, f.entry.Path)
 	}
 	ranks := stored.Ranks(view)

@@ -282,7 +282,8 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 		if err == nil {
 			err = y.recordSynced(ctx, v.Dir, p.host, y.source)
 		}
-		if failed = y.firstError(ctx, failed, err); err != nil {
+		failed = y.firstError(ctx, failed, err)
+		if err != nil {
 			continue
 		}
 		synced = append(synced, failure.SyncedCopy{Path: v.Path, Host: p.host, Added: p.Added.Count, Replaced: p.Replaced.Count, Deleted: p.Deleted.Count, SentBytes: sent})

@@ -192,7 +192,8 @@ func (y *outputSyncer) checkPathsExist(unfinished []string) error {
 		if exists || (name == "." && y.local.dir != "") || slices.Contains(unfinished, name) {
 			continue
 		}
-		if shown := y.typed([]string{name})[0]; y.hasLocalDir(path.Join(y.volume.Path, name)) {
+		if y.hasLocalDir(path.Join(y.volume.Path, name)) {
+			shown := y.typed([]string{name})[0]
 			return refuse("rc does not upload %q, because it is a credential, desktop metadata, a copy of the volume's version, or behind a symbolic link", shown)
 		}
 		return failure.NotFound(fmt.Sprintf("%q does not exist on this machine. "+textfmt.Step+"Delete it on the host: %s", y.typed([]string{name})[0], y.commandFor("clear", []string{name})))

@@ -152,7 +152,8 @@ func (s *Session) noteWaitingJobs(ctx context.Context, v model.Volume, host stri
 // deletionInUseError refuses to delete a volume that a job or service refers to.
 func (s *Session) deletionInUseError(u wire.VolumeUser) error {
 	text := u.Advice()
-	if foreign := (uses{{VolumeUser: u}}); s.isForeign(u) {
+	if s.isForeign(u) {
+		foreign := uses{{VolumeUser: u}}
 		text = fmt.Sprintf("the volume is in use by %s. %s", s.nameUses(foreign), s.stepsToEnd(foreign))
 	}
 	return &failure.State{Exit: failure.ExitFailed, Code: wire.CodeVolumeInUse, Text: text}

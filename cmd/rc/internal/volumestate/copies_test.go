@@ -48,7 +48,8 @@ func TestConcurrentUpdatesAreKeptApartByClusterAndUser(t *testing.T) {
 	updates.Wait()
 	for key, want := range map[[2]string][]string{{"lab", "ann"}: hosts, {"lab", "bob"}: nil, {"home", "ann"}: nil} {
 		c, err := openStore(t, key[0], key[1]).Copies("data")
-		if slices.Sort(c.Hosts); err != nil || !slices.Equal(c.Hosts, want) {
+		slices.Sort(c.Hosts)
+		if err != nil || !slices.Equal(c.Hosts, want) {
 			t.Errorf("%v: got %v and error %v, want %v", key, c.Hosts, err, want)
 		}
 	}
