@@ -182,7 +182,8 @@ func (v *againCmd) Run(a *app) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return r.Job })
-	if r.Files, r.merge = v.Sync, v.Merge; v.Notify != "" || v.NoNotify {
+	r.Files, r.merge = v.Sync, v.Merge
+	if v.Notify != "" || v.NoNotify {
 		again.Changes.Notify = &r.notify
 	}
 	again.Mirror = ifGiven(a, "mirror", v.Mirror)
@@ -212,7 +213,8 @@ func (v *againCmd) Run(a *app) error {
 	r.useKeyboard((v.Interactive || inheritsInteractive) && canForwardInput)
 	o.Screen = r.Screen
 	o.Merge = wantsOnePipe(v.Merge, !v.Detach && r.Members == nil)
-	if o = r.Complete(o); !v.Detach && r.NeedsQueueSession() && r.Members == nil {
+	o = r.Complete(o)
+	if !v.Detach && r.NeedsQueueSession() && r.Members == nil {
 		o.QueueSession = job.QueueSession
 	}
 	if v.In != "" {

@@ -166,7 +166,8 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 	if err == nil {
 		list, err = r.Client.ArrayMembers(a.ctx, id, client.MembersOptions{LastLines: true})
 	}
-	switch last := latest.Load(); {
+	last := latest.Load()
+	switch {
 	case err != nil && a.interrupted():
 		return r.leaveArray(last, next)
 	case err != nil:

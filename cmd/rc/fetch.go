@@ -63,7 +63,8 @@ func (v *fetchCmd) Run(a *app) error {
 		return v.failed(a, f.ID(), v.watch(a, c, f, show))
 	}
 	report, err := f.Run(a.ctx)
-	if a.reportFetch(report); report != nil && (err == nil || len(report.Written) > 0) {
+	a.reportFetch(report)
+	if report != nil && (err == nil || len(report.Written) > 0) {
 		a.logf("%s", report.Summary())
 	}
 	return v.failed(a, f.ID(), err)

@@ -57,14 +57,16 @@ func TestEveryRequestOfKillIsUrgent(t *testing.T) {
 		p := startable(t, args...)
 		var requests atomic.Int32
 		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if requests.Add(1); r.Header.Get(overload.Header) != overload.HeaderUrgent {
+			requests.Add(1)
+			if r.Header.Get(overload.Header) != overload.HeaderUrgent {
 				t.Errorf("rc %s: %s %s is not urgent", args, r.Method, r.URL)
 			}
 			p.controller.Config.Handler.ServeHTTP(w, r)
 		}))
 		p.Env = append(p.Env, "RC_CONTROLLER="+front.URL)
 		_ = p.Run() // the jobs do not exist
-		if front.Close(); requests.Load() == 0 {
+		front.Close()
+		if requests.Load() == 0 {
 			t.Errorf("rc %s has sent no request; stderr: %s", args, &p.stderr)
 		}
 	}

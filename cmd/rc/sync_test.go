@@ -50,7 +50,8 @@ func startBundleHost(t testing.TB, home string) (string, *rig.Host) {
 			return cmd, err
 		}
 		dir := filepath.Join(home, model.JobID(start.Job))
-		if cmd.Dir = start.Cwd; !filepath.IsAbs(start.Cwd) {
+		cmd.Dir = start.Cwd
+		if !filepath.IsAbs(start.Cwd) {
 			cmd.Dir = filepath.Join(dir, start.Cwd)
 		}
 		_, err = cp.Copier{Cluster: job.Cluster{Client: admin.Load()}}.FetchSynced(t.Context(), model.JobID(start.Job), dir, nil)

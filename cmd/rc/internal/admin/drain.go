@@ -41,7 +41,8 @@ func Remaining(devices []wire.DeviceView, withHosts bool) string {
 	}
 	for i, job := range jobs {
 		names := textfmt.DeviceRanges(used[job])
-		if host, _ := model.SplitDeviceID(used[job][0]); !withHosts {
+		if !withHosts {
+			host, _ := model.SplitDeviceID(used[job][0])
 			names = strings.ReplaceAll(names, host+":", "")
 		}
 		jobs[i] += " on " + names

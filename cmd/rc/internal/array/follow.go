@@ -53,7 +53,8 @@ func (f *Follower) Wait(ctx context.Context, id string) (last *wire.Array, err e
 	defer cancel(nil)
 	f.counts, f.printed, f.why, f.asked, f.reported = "", f.Now(), "", time.Time{}, false
 	_, err = f.Client.WaitArray(ctx, id, func(a *wire.Array) {
-		if last = a; f.Seen != nil {
+		last = a
+		if f.Seen != nil {
 			f.Seen(a)
 		}
 		if f.Arrived(a) {

@@ -188,7 +188,8 @@ func TestTablesCombineWithEachOtherAndWithLists(t *testing.T) {
 		}
 	}
 	e = parsed(t, table("resnet,adam\nvit,sgd\n"))
-	if e.CheckBraces([]string{"{model}", "{opt}"}); len(e.Warnings) != 1 || !strings.Contains(e.Warnings[0], "line 1 of") {
+	e.CheckBraces([]string{"{model}", "{opt}"})
+	if len(e.Warnings) != 1 || !strings.Contains(e.Warnings[0], "line 1 of") {
 		t.Errorf("a table without a header: %q", e.Warnings)
 	}
 	e = parsed(t, table("Model,LR,tag\na,1,x\n"), "Seed=0")

@@ -117,7 +117,8 @@ func rangeValues(item, first, last, step, atOnce string, room int) ([]string, er
 	digits, decimals := 0, 0
 	for i, text := range []string{first, last, step} {
 		whole, fraction, _ := strings.Cut(strings.TrimPrefix(text, "-"), ".")
-		if decimals = max(decimals, len(fraction)); i < 2 && len(whole) > 1 && whole[0] == '0' {
+		decimals = max(decimals, len(fraction))
+		if i < 2 && len(whole) > 1 && whole[0] == '0' {
 			digits = max(digits, len(whole))
 		}
 	}
@@ -142,7 +143,8 @@ func rangeValues(item, first, last, step, atOnce string, room int) ([]string, er
 	for at := from; at.Cmp(to) <= 0; at.Add(at, by) {
 		text, negative := strings.CutPrefix(at.FloatString(decimals), "-")
 		whole, _, _ := strings.Cut(text, ".")
-		if text = strings.Repeat("0", max(digits-len(whole), 0)) + text; negative {
+		text = strings.Repeat("0", max(digits-len(whole), 0)) + text
+		if negative {
 			text = "-" + text
 		}
 		if room -= len(text); room < 0 {

@@ -306,7 +306,8 @@ func CheckCopy(r filecopy.Result, paths []string, outsideLinks bool) (warning st
 		if err != nil {
 			warning = err.Error()
 		}
-		if err = fmt.Errorf("%d files or directories could not be copied", r.Unread); r.Unread == 1 {
+		err = fmt.Errorf("%d files or directories could not be copied", r.Unread)
+		if r.Unread == 1 {
 			err = errors.New("1 file or directory could not be copied")
 		}
 		if id, _, remote := strings.Cut(paths[0], ":"); remote && describe.IsArrayID(id) { // Unread also counts members

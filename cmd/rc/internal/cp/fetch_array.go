@@ -56,7 +56,8 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 		slots = make(chan struct{}, 1)
 	}
 	for i, m := range members {
-		if slots <- struct{}{}; ctx.Err() != nil {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
 			break
 		}
 		one := o

@@ -99,7 +99,8 @@ func (c Copier) FetchSynced(ctx context.Context, id, dir string, progress func(f
 		d := newDownload(ctx, c.Client, job.ID, manifest.Data)
 		defer d.close()
 		return unpack.Tree(ctx, manifest, d.open, dir, unpack.Options{Progress: func(n int64) error {
-			if result.Sent += n; progress != nil {
+			result.Sent += n
+			if progress != nil {
 				progress(filecopy.Progress{Step: filecopy.StepCopying, Done: result.Sent, Sent: result.Sent, Total: result.Bytes})
 			}
 			return nil

@@ -73,7 +73,8 @@ func ArrayRow(a *wire.Array, members []wire.Job) wire.Job {
 	case wire.ArrayQueued, wire.ArraySucceeded:
 		row.Reason = textfmt.Count(a.Size, "job")
 	default:
-		if row.Reason = fmt.Sprintf("%d of %d", a.Count(a.State), a.Size); a.Count(a.State) == a.Size {
+		row.Reason = fmt.Sprintf("%d of %d", a.Count(a.State), a.Size)
+		if a.Count(a.State) == a.Size {
 			row.Reason = textfmt.Count(a.Size, "job")
 		}
 	}

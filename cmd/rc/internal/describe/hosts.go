@@ -118,7 +118,8 @@ func outsideOfHost(uses []wire.OutsideUse, full bool, show func(string) string) 
 			continue
 		}
 		_, name := model.SplitDeviceID(use.DeviceID)
-		if names = append(names, name); !slices.Contains(processes, use.Process) {
+		names = append(names, name)
+		if !slices.Contains(processes, use.Process) {
 			processes = append(processes, use.Process)
 		}
 	}

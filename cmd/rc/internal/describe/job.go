@@ -89,7 +89,8 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 	if job.State == "queued" {
 		waiting = waitsFor(d)
 	}
-	if end := LatestEnd(job); !client.Terminal(job) {
+	if !client.Terminal(job) {
+		end := LatestEnd(job)
 		endsBy = human.FullTime(&end)
 	}
 	noContact := human.Ago(d.NoContactSince, now)
@@ -261,7 +262,8 @@ func waitsFor(d *JobDescription) string {
 	}
 	if d.Waiting != nil && len(d.Waiting.Reasons) > 0 {
 		text += ": " + WhyItWaits(d.Waiting.Reasons)
-		if start := d.Waiting.ExpectedStart; !Unservable(d.Waiting.Reasons) {
+		if !Unservable(d.Waiting.Reasons) {
+			start := d.Waiting.ExpectedStart
 			text += "; " + LatestStart(start)
 			if start.After != "" {
 				text += ", after " + start.After + " ends"

@@ -158,7 +158,8 @@ func unsavedMembers(list *wire.ArrayMembers, served bool, state string) string {
 	cause := ""
 	for _, m := range list.Members {
 		if m.Work != nil && m.Work.Unsaved != "" && m.Work.Served == served && m.FinishedAt != nil {
-			if ids = append(ids, m.JobID); cause == "" {
+			ids = append(ids, m.JobID)
+			if cause == "" {
 				cause = m.Work.UnsavedText
 			}
 		}

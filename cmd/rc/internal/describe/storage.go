@@ -45,7 +45,8 @@ func PrintHosts(w io.Writer, output string, now time.Time, all []Host) error {
 	}
 	hosts, storage := make([]wire.Host, len(all)), map[string]*wire.HostStorage{}
 	for i, h := range all {
-		if hosts[i] = h.Host; h.Storage != nil {
+		hosts[i] = h.Host
+		if h.Storage != nil {
 			storage[h.Name] = h.Storage
 		}
 	}

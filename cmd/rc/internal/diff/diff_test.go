@@ -164,7 +164,8 @@ func TestWithoutTheCodeTheRestIsCompared(t *testing.T) {
 		t.Errorf("the code counts as the same:\n%s", out)
 	}
 	wantChanges(t, r.Options, "retries: - > 2")
-	if after.code = before.code; compared(t, before, after).Incomplete {
+	after.code = before.code
+	if compared(t, before, after).Incomplete {
 		t.Error("two jobs with one bundle need its files")
 	}
 }
@@ -178,7 +179,8 @@ func TestEachOptionOfASubmitIsCompared(t *testing.T) {
 			continue
 		}
 		nonzero.Set(field)
-		if n++; len(changes((&subject{job: &wire.Job{}}).options(), (&subject{job: &j}).options())) != 1 {
+		n++
+		if len(changes((&subject{job: &wire.Job{}}).options(), (&subject{job: &j}).options())) != 1 {
 			t.Errorf("%s makes no difference", option.Name)
 		}
 	}

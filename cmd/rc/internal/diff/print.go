@@ -50,7 +50,8 @@ type printer struct {
 
 // line writes one line, with escapes for all that could control a terminal.
 func (p printer) line(colour, text string) {
-	if text = visible(text); p.colours && colour != plain {
+	text = visible(text)
+	if p.colours && colour != plain {
 		text = "\x1b[" + colour + "m" + text + "\x1b[0m"
 	}
 	_, _ = p.WriteString(text + "\n")

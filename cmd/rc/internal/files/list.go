@@ -106,7 +106,8 @@ func (l *List) add(e bundle.Entry, at Place) {
 		return
 	}
 	f := File{JobID: l.ID, Path: name, Bytes: e.Size, Modified: time.Unix(0, e.Modified).UTC(), Target: string(e.Target), Place: at, received: e.Received}
-	if f.Mode = fs.FileMode(e.Mode).Perm(); e.Type == bundle.Dir {
+	f.Mode = fs.FileMode(e.Mode).Perm()
+	if e.Type == bundle.Dir {
 		f.Mode |= fs.ModeDir
 	}
 	if !utf8.ValidString(name) {
@@ -366,7 +367,8 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 	var work sync.WaitGroup
 	slots := make(chan struct{}, parallel)
 	for i := range n {
-		if slots <- struct{}{}; ctx.Err() != nil {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
 			break
 		}
 		work.Go(func() {

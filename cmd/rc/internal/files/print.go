@@ -99,7 +99,8 @@ func (l *List) Summary() string {
 		if f.Target != "" {
 			links++
 		}
-		if onControllers = onControllers || f.Host == ""; f.Host != "" && !slices.Contains(hosts, f.Host) {
+		onControllers = onControllers || f.Host == ""
+		if f.Host != "" && !slices.Contains(hosts, f.Host) {
 			hosts = append(hosts, f.Host)
 		}
 		expiresSooner := !f.Until.IsZero() && f.Until.Before(until)

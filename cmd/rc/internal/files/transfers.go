@@ -69,8 +69,9 @@ func (t *Transfers) request(ctx context.Context, c *client.Client, submitter str
 		if err == nil {
 			return open.job, offer, nil
 		}
+		explained := open.job.Explain(ctx, err)
 		// The transfer may have ended while it was idle, for example because rc was suspended.
-		if explained := open.job.Explain(ctx, err); !filecopy.IsDisconnect(err) || ctx.Err() != nil {
+		if !filecopy.IsDisconnect(err) || ctx.Err() != nil {
 			return nil, nil, explained
 		}
 	}

@@ -150,7 +150,8 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 	}
 	if number, more := model.ParseJobID(rest); more {
 		filter := ""
-		if a.NextOffset = int64(number - first); in.Result != "" {
+		a.NextOffset = int64(number - first)
+		if in.Result != "" {
 			filter = fmt.Sprintf(`,"result":%q`, in.Result)
 		}
 		a.Message += "\nMore jobs: " + next("output", `"job":%q,"offset":%d%s`, a.Job, a.NextOffset, filter)
@@ -227,7 +228,8 @@ func (t *Tools) stopArray(ctx context.Context, id string) (*Answer, error) {
 		_, _ = t.client.WaitArray(limited, id, func(a *wire.Array) { stopped = a }) // the request was accepted
 	}
 	a := answerForArray(stopped)
-	if a.Message = describe.ArrayStop(stopped); !a.Ended {
+	a.Message = describe.ArrayStop(stopped)
+	if !a.Ended {
 		a.Message = fmt.Sprintf("stopping array %s. Wait for it to stop: %s", id, next("output", `"job":%q,"wait":30`, id))
 	}
 	return a, nil

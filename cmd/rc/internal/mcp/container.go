@@ -18,7 +18,8 @@ func (c ContainerArgs) with(o client.SubmitOptions) client.SubmitOptions {
 
 // change returns changes of a job with the arguments that are given.
 func (c ContainerArgs) change(o client.AgainOptions) client.AgainOptions {
-	if o.Entrypoint = c.Entrypoint; c.Image != "" {
+	o.Entrypoint = c.Entrypoint
+	if c.Image != "" {
 		o.Image = &c.Image
 	}
 	if c.Mounts != nil {

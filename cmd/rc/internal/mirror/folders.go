@@ -116,7 +116,8 @@ func (o *Outgoing) unsendable(r *Record, tree *worktree.Tree) (all folders) {
 	excess := tree.Bytes - o.Limit()
 	for _, behind := range r.unfetched(tree) {
 		f := r.newest(behind.name, tree)
-		if oldest := behind.jobs()[0]; excess <= 0 {
+		oldest := behind.jobs()[0]
+		if excess <= 0 {
 			// Files from older jobs can be uploaded. Files from newer jobs must also come from the
 			// cluster, or the unfetched job's results would overwrite them.
 			maps.DeleteFunc(f.files, func(_ string, by Job) bool { return by.compare(oldest) < 0 })

@@ -53,8 +53,9 @@ type Outgoing struct {
 func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) {
 	o.assumed = quickToRead // lets git run before the cluster has reported its limit
 	tree, err := o.list(ctx, r)
+	o.assumed = 0
 	// Select again if the real limit turns out to be too low for the chosen outputs.
-	if o.assumed = 0; err == nil && o.Mirror.Outputs && !o.fits(tree) {
+	if err == nil && o.Mirror.Outputs && !o.fits(tree) {
 		return o.list(ctx, r)
 	}
 	return tree, err

@@ -186,7 +186,8 @@ func viewTrusted(dir string, look func(*Record) error) error {
 		Origins: map[string]origin{}, OutputDirs: map[string]int64{}, NoResults: map[Job]bool{},
 	}}
 	err = r.read()
-	switch file := filepath.Join(dir, worktree.RecordFile); {
+	file := filepath.Join(dir, worktree.RecordFile)
+	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("cannot read %q: %v; if you delete it, jobs receive generated files only after another rc fetch", file, err)
 	case r.Format > format:

@@ -212,7 +212,8 @@ func (e *textEditor) proposeKeys(keyLine int, mapping yamlconf.Value, keys []str
 // proposeItem adds an item to the value of the key on keyLine.
 func (e *textEditor) proposeItem(keyLine int, value yamlconf.Value, item string) {
 	quoted := strconv.Quote(item)
-	switch items := value.Items(); {
+	items := value.Items()
+	switch {
 	case isEmpty(value):
 		e.insertAfter(e.endOfBlock(keyLine), e.indentOf(keyLine)+"  - "+blockScalar(item))
 		for _, empty := range []string{"[]", "[ ]", "{}", `""`, "''", "null", "~"} {

@@ -150,8 +150,11 @@ func (v *VolumeFile) edited(entry VolumeEntry) ([]byte, error) {
 	at := slices.IndexFunc(s.volumes, func(item volumeItem) bool { return volumeentry.MountPoint(v.Root, base, item.Path) == entry.Path })
 	if at < 0 {
 		entry.Path = volumeentry.PortablePath(volumeentry.MountPoint(base, v.Root, entry.Path))
-	} else if entry.Path = s.volumes[at].Path; entry.String() == s.volumes[at].String() {
-		return nil, nil
+	} else {
+		entry.Path = s.volumes[at].Path
+		if entry.String() == s.volumes[at].String() {
+			return nil, nil
+		}
 	}
 	text := volumeentry.Text(entry.Volume)
 	if err := newSection(Defaults).readVolume(text, 0); err != nil {

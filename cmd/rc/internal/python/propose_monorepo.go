@@ -121,7 +121,8 @@ func (p *proposal) wayUp(dir string) string {
 			_, inside := localpath.Below(top, needed)
 			return inside
 		})
-		if shown, _ := localpath.Below(dir, needed); at < 0 {
+		if at < 0 {
+			shown, _ := localpath.Below(dir, needed)
 			p.notes = append(p.notes, "The project needs "+textfmt.Line(shown)+", which is not sent. Put both in one git repository.")
 		}
 		highest = max(highest, at)

@@ -59,7 +59,8 @@ func (c ownConfig) walk(file string, hosts []string, depth int, visit func(hosts
 		case "host":
 			hosts = args
 		case "match":
-			if hosts = nil; len(args) == 1 && strings.EqualFold(args[0], "all") {
+			hosts = nil
+			if len(args) == 1 && strings.EqualFold(args[0], "all") {
 				hosts = []string{"*"}
 			}
 		case "include":

@@ -94,7 +94,8 @@ func Host(rank *wire.Job) string {
 func HostAttempt(rank *wire.Job) (started uint32) {
 	next := 1
 	for _, a := range rank.EarlierAttempts {
-		if next = a.Number + 1; a.StartedAt != nil {
+		next = a.Number + 1
+		if a.StartedAt != nil {
 			started = uint32(a.Number)
 		}
 	}

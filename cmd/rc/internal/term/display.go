@@ -40,7 +40,8 @@ func (*Display) Fd() uintptr { return os.Stdout.Fd() }
 func (d *Display) AnswerFrom(offset int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.replay.Live = offset; len(d.replay.held) > 0 {
+	d.replay.Live = offset
+	if len(d.replay.held) > 0 {
 		d.replay.Live = max(offset, d.replay.at+1)
 	}
 }
@@ -70,7 +71,8 @@ func (d *Display) Write(p []byte) (int, error) {
 			default:
 				continue
 			}
-			if delete(d.undo, mode); string(match[2]) != usual {
+			delete(d.undo, mode)
+			if string(match[2]) != usual {
 				d.undo[mode] = "\x1b[?" + mode + usual
 			}
 		}

@@ -138,7 +138,8 @@ func (s *setup) awaitController(ctx context.Context) (err error) {
 	if len(peers) == 2 {
 		s.warnf("the cluster has exactly two controllers, and stops if either fails; add a third with a join code from: sudo rc token create --role controller --name NAME")
 	}
-	if _, port, _ := net.SplitHostPort(s.address); (pki.Invitation{Addresses: []string{s.address}}).LoopbackOnly() {
+	if (pki.Invitation{Addresses: []string{s.address}}).LoopbackOnly() {
+		_, port, _ := net.SplitHostPort(s.address)
 		s.warnf("other machines cannot reach the address %s; write \"advertise: HOST:%s\" in %s, and run: sudo systemctl restart %s", s.address, port, controllerFile, controllerUnit)
 	}
 	return nil
