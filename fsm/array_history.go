@@ -13,7 +13,8 @@ const wholeArray = 1
 // indexHistory adds the history index keys for j's array, or removes them if sign is -1.
 func (v *View) indexHistory(j *model.Job, sign int64) {
 	change := func(x *index[namedKey], name string) {
-		if key := (namedKey{name, scheduler.Order{At: wholeArray, Number: j.Array}}); sign > 0 {
+		key := namedKey{name, scheduler.Order{At: wholeArray, Number: j.Array}}
+		if sign > 0 {
 			x.add(key)
 		} else {
 			x.drop(key)

@@ -12,7 +12,8 @@ import (
 // arrayBody returns a random command about arrays. Some are invalid.
 func (s *stream) arrayBody() any {
 	v := s.l.m.View()
-	if open := v.Arrays(); s.one(3) {
+	open := v.Arrays()
+	if s.one(3) {
 		b := &command.JobKill{Job: s.jobNumber(), Array: true, By: pick(s, "ann", "bob", ""), Admin: s.one(2), Detached: s.one(2)}
 		if len(open) > 0 && !s.one(4) {
 			b.Job = pick(s, open...).Number
@@ -57,7 +58,8 @@ func TestArraysKeepTheirLimitsAndCounts(t *testing.T) {
 		earlier := l.m.View()
 		for i := range entries {
 			l.check = i%25 == 0 // the cost of a check grows with the state
-			if s.step(); s.one(4) {
+			s.step()
+			if s.one(4) {
 				l.one(s.arrayBody())
 			}
 			for _, a := range l.m.View().Arrays() {
@@ -77,7 +79,8 @@ func TestArraysKeepTheirLimitsAndCounts(t *testing.T) {
 		l.check = true
 		l.advanceMS(model.DefaultSettings().FinishedAgeMS)
 		l.ok(&command.JobPrune{Limit: uint32(random.IntN(300))})
-		if old := pick(s, backups...); round%3 < 2 {
+		old := pick(s, backups...)
+		if round%3 < 2 {
 			if r := l.restore(old, command.BackupRestore{}); r.Code != command.OK {
 				t.Fatal(r.Message)
 			}

@@ -45,7 +45,8 @@ func failsAfter(l *log, device string, ms int64) {
 	l.tb.Helper()
 	j := l.runningOn(device)
 	l.advanceMS(ms)
-	if l.ok(exited(j, "i1", 1)); l.device(device).Lease != 0 {
+	l.ok(exited(j, "i1", 1))
+	if l.device(device).Lease != 0 {
 		l.runningOn(device)
 	}
 }

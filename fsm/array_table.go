@@ -92,7 +92,8 @@ func tallyOf(j *model.Job) (t tally) {
 	if j == nil || !j.InArray() {
 		return t
 	}
-	if t.ArrayCounts = j.Tally(); j.Gated() {
+	t.ArrayCounts = j.Tally()
+	if j.Gated() {
 		t.gated = 1
 	}
 	if j.Gates&model.GateAtOnce != 0 {

@@ -199,17 +199,21 @@ func TestAnArrayKeepsTheResultsOfPrunedMembers(t *testing.T) {
 			l.ok(&command.BackupRestore{Upload: "u", Parts: 1})
 		}
 		want := model.ArrayCounts{Running: 1, Succeeded: 1, Failed: 1, Started: 3}
-		if prune(); l.wantArray(1, want).First.Number != 3 {
+		prune()
+		if l.wantArray(1, want).First.Number != 3 {
 			t.Fatal("no member was pruned")
 		}
-		if restore(); l.wantArray(1, want).First.Number != 1 {
+		restore()
+		if l.wantArray(1, want).First.Number != 1 {
 			t.Fatal("no member was restored")
 		}
 		l.ok(exited(l.job(3), "i1", 0))
-		if prune(); l.m.View().Array(1) != nil || l.m.View().arrays.len() != 0 || l.m.View().finishedBytes != 0 {
+		prune()
+		if l.m.View().Array(1) != nil || l.m.View().arrays.len() != 0 || l.m.View().finishedBytes != 0 {
 			t.Fatal("the array has outlived its members")
 		}
-		if restore(); resultText(l.m.View().Array(1)) != "1 succeeded, 1 failed, 1 unknown" {
+		restore()
+		if resultText(l.m.View().Array(1)) != "1 succeeded, 1 failed, 1 unknown" {
 			t.Errorf("after the restore: %+v", l.m.View().Array(1))
 		}
 	}
@@ -272,7 +276,8 @@ func TestAnAdoptedMemberThatIsRetriedBlocksNoOther(t *testing.T) {
 	if next.job(2).Gates == 0 {
 		t.Fatal("two members may run at once")
 	}
-	if next.ok(&command.JobKill{Job: 3}); next.job(2).Gates != 0 {
+	next.ok(&command.JobKill{Job: 3})
+	if next.job(2).Gates != 0 {
 		t.Error("the last member still waits")
 	}
 }
@@ -283,7 +288,8 @@ func TestCheckFindsAMemberThatARestoreWouldChange(t *testing.T) {
 	changed := *l.job(2)
 	changed.Priority = 1
 	c := &checker{v: l.m.View()}
-	if c.member(&changed); len(c.findings) != 1 {
+	c.member(&changed)
+	if len(c.findings) != 1 {
 		t.Errorf("findings %v", c.findings)
 	}
 }

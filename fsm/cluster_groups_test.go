@@ -75,7 +75,8 @@ func TestOthersRunOnlyPreemptibleJobsOnTheHostsOfAGroup(t *testing.T) {
 	l.ok(vision("box"))
 	for _, s := range []model.JobSpec{ofBob(gpus(1, 0, 0)), ofBob(pinned("box:gpu0")), ofBob(holdOf("box:gpu0", 60)), ofBob(keeping())} {
 		r := l.loggedIn(submit(s))
-		if wantWords(t, r.Message, "vision", "--preemptible"); r.Code != command.HostOfGroup {
+		wantWords(t, r.Message, "vision", "--preemptible")
+		if r.Code != command.HostOfGroup {
 			t.Errorf("%+v: %q", s, r.Code)
 		}
 	}

@@ -216,7 +216,8 @@ func moveRows[V any](m *mover, rows []*V, change func(*V), put func(V)) {
 	for _, old := range rows {
 		row := *old
 		m.moved = false
-		if change(&row); m.moved {
+		change(&row)
+		if m.moved {
 			put(row)
 		}
 	}

@@ -94,7 +94,8 @@ func TestAClockThatWasNeverSetDoesNotSetTheTime(t *testing.T) {
 	l := workHosts(t, "a")
 	nowMS := l.m.View().NowMS()
 	for _, wallMS := range []int64{-1, 0, 20 * secondMS, nowMS - ClockToleranceMS + 1} {
-		if l.ok(&command.ClockSet{WallMS: wallMS}); l.m.View().NowMS() != nowMS {
+		l.ok(&command.ClockSet{WallMS: wallMS})
+		if l.m.View().NowMS() != nowMS {
 			t.Errorf("the clock %d has set the time", wallMS)
 		}
 	}

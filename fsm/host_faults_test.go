@@ -25,7 +25,8 @@ func TestARepeatedFaultChangesNothingUntilItIsCleared(t *testing.T) {
 		body    any
 		changes bool
 	}{{b, false}, {&command.DeviceClear{Device: "a:g0"}, true}} {
-		if l.ok(step.body); l.m.View().FaultChanges(b) != step.changes {
+		l.ok(step.body)
+		if l.m.View().FaultChanges(b) != step.changes {
 			t.Errorf("after %T: want %v", step.body, step.changes)
 		}
 	}
@@ -51,16 +52,19 @@ func TestACheckAloneAnswersNoOtherReason(t *testing.T) {
 			l.ok(exited(j, "i1", 0))
 		}
 		proof := &command.Recover{Host: "a", Instance: l.m.View().Agent("a").Instance}
-		if proof.Proof.SurvivorsChecked = true; l.m.View().ProofHelps(proof) {
+		proof.Proof.SurvivorsChecked = true
+		if l.m.View().ProofHelps(proof) {
 			t.Errorf("%s: a proof without the check helps", name)
 		}
 		proof.Proof.SurvivorsChecked, proof.Passed = false, []model.PassedCheck{{Device: "g0", Check: model.CheckDriver}}
 		helps := l.m.View().ProofHelps(proof)
-		if l.ok(proof); helps != tt.returns || l.device("a:g0").Free() != tt.returns {
+		l.ok(proof)
+		if helps != tt.returns || l.device("a:g0").Free() != tt.returns {
 			t.Errorf("%s: helps %v, %+v", name, helps, l.device("a:g0"))
 		}
 		proof.Proof.SurvivorsChecked = true
-		if l.ok(proof); l.wantDevice("a:g0", model.DeviceReady, model.ReasonNone).NeedsProof {
+		l.ok(proof)
+		if l.wantDevice("a:g0", model.DeviceReady, model.ReasonNone).NeedsProof {
 			t.Errorf("%s: it still needs a proof", name)
 		}
 	}

@@ -136,7 +136,8 @@ func TestOwnErrorsPauseADeviceOnlyForAUserWithQueuedJobs(t *testing.T) {
 	endMS := l.device("box:gpu0").PauseEndUptimeMS
 	l.advanceMS(minuteMS)
 	l.failOnGPU0("ann")
-	if want(true, "bob"); l.device("box:gpu0").PauseEndUptimeMS != endMS {
+	want(true, "bob")
+	if l.device("box:gpu0").PauseEndUptimeMS != endMS {
 		t.Error("ann's error has prolonged bob's pause")
 	}
 	l.failInSweeps("ann")

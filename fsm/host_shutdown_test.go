@@ -77,7 +77,8 @@ func TestAShutdownIsTheDeadlineOfADrain(t *testing.T) {
 				if how == "already drained" {
 					l.ok(&command.HostDrain{Host: j.Host})
 				}
-				if b := (&command.HostDrain{Host: j.Host, Shutdown: true}); how != "without a leader" {
+				b := &command.HostDrain{Host: j.Host, Shutdown: true}
+				if how != "without a leader" {
 					if l.m.View().DrainChanges(b) {
 						l.ok(b)
 					}

@@ -26,7 +26,8 @@ func TestAJobKeepsOnlyBoundedConditions(t *testing.T) {
 		if got := l.job(j.Number).Used; len(got.Conditions()) != c.kept || got.PeakGPUBytes != 1 {
 			t.Errorf("%s: %+v, want %d entries", name, got, c.kept)
 		}
-		if command.Lower(b, command.LevelResults-1); b.Used.GPUs != nil || b.Used.PeakGPUBytes != 1 {
+		command.Lower(b, command.LevelResults-1)
+		if b.Used.GPUs != nil || b.Used.PeakGPUBytes != 1 {
 			t.Errorf("%s, at level 3: %+v", name, b.Used)
 		}
 	}

@@ -76,7 +76,8 @@ func TestAHoldContinuesIfTheRepetitionCannotTakeItOver(t *testing.T) {
 			other := l.queued(pinned("b:g0"))
 			hold, s := l.fail(l.queued(keeping())), gpus(1, 0, hourS)
 			set(&s, other.Number)
-			if l.wantClaim(l.repeat(hold, s)); l.job(hold.Number).KillRequested {
+			l.wantClaim(l.repeat(hold, s))
+			if l.job(hold.Number).KillRequested {
 				t.Error("the hold was ended")
 			}
 		})
@@ -99,7 +100,8 @@ func TestLateStartsDoNotMoveTheEndOfKeptDevices(t *testing.T) {
 	freeByMS := l.device(j.Devices[0]).FreeByMS
 	hold := l.fail(j)
 	l.advanceMS(minuteMS)
-	if l.running(hold); l.device(j.Devices[0]).FreeByMS != freeByMS {
+	l.running(hold)
+	if l.device(j.Devices[0]).FreeByMS != freeByMS {
 		t.Errorf("want it free by %d: %+v", freeByMS, l.device(j.Devices[0]))
 	}
 	next := l.takeOver(hold)

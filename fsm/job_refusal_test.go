@@ -220,7 +220,8 @@ func TestAJobOnSeveralHostsReturnsWholeAfterARefusal(t *testing.T) {
 	kill.JobRef = ref(first)
 	l.ok(&command.JobFinish{Host: "a", Instance: "i1", Outcome: kill})
 	for i, j := range l.m.View().Ranks(first) {
-		if l.wantHost(j, []string{"a", "c"}[i]); j.Refusals != 1 || j.RetriesUsed() != 0 {
+		l.wantHost(j, []string{"a", "c"}[i])
+		if j.Refusals != 1 || j.RetriesUsed() != 0 {
 			t.Fatalf("rank %d is %+v", i, j)
 		}
 	}
@@ -238,7 +239,8 @@ func TestAllRanksFailWhenTooFewHostsAreLeft(t *testing.T) {
 	l.wantWaitReason(first, WaitRefused, "a could not start it: no account")
 	l.ok(&command.HostDrain{Host: "c"})
 	for _, j := range l.m.View().Ranks(first) {
-		if l.wantNoHost(j, "a: no account", "c: it is drained"); j.ExitCode == nil {
+		l.wantNoHost(j, "a: no account", "c: it is drained")
+		if j.ExitCode == nil {
 			t.Errorf("rank %d has no exit code", j.Rank)
 		}
 	}
@@ -394,7 +396,8 @@ func TestAnArrayAvoidsAHostWithoutItsDirectory(t *testing.T) {
 				}
 				l.wantWaitReason(l.job(24), WaitHostAvoided, "a: 3 jobs")
 				l.ok(exited(l.wantHost(l.queued(gpus(1, 0, 0)), "a"), "i1", 0))
-				if lose(l); l.placedOn("a") == nil {
+				lose(l)
+				if l.placedOn("a") == nil {
 					t.Fatal("the members wait for no host")
 				}
 			})
@@ -415,7 +418,8 @@ func TestAnArrayKeepsAHostOnWhichAMemberHasStarted(t *testing.T) {
 	l.addGPUs("b", 1)
 	l.ok(members(10))
 	l.failMembers("a")
-	if l.runningOn("a:g1"); l.placedOn("a") == nil {
+	l.runningOn("a:g1")
+	if l.placedOn("a") == nil {
 		t.Error("the host is avoided after a start")
 	}
 }

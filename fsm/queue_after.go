@@ -276,7 +276,8 @@ func (v *View) afterReason(j *model.Job) WaitReason {
 		case VerdictUnmet: // possible only for a hypothetical job
 			return WaitReason{Code: WaitAfter, Message: "it would be cancelled, because " + reason}
 		case VerdictPending:
-			if pending = append(pending, d.ID()); d.Any {
+			pending = append(pending, d.ID())
+			if d.Any {
 				verb = "end"
 			}
 		}

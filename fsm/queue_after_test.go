@@ -141,7 +141,8 @@ func TestCheckFindsAJobThatWaitsForAnEndedParent(t *testing.T) {
 	child := l.queued(childOf(model.Dependency{Job: parent.Number}))
 	l.ok(exited(parent, "i1", 0))
 	c := &checker{v: l.m.View()}
-	if c.job(child); len(c.findings) != 1 {
+	c.job(child)
+	if len(c.findings) != 1 {
 		t.Errorf("findings %v", c.findings)
 	}
 }
@@ -226,7 +227,8 @@ func TestNoChildStartsBeforeItsParents(t *testing.T) {
 		}
 		restored(t, l.m)
 	}
-	if t.Logf("%d children were placed, and %d cancelled", placed, cancelled); placed < 10 || cancelled < 10 {
+	t.Logf("%d children were placed, and %d cancelled", placed, cancelled)
+	if placed < 10 || cancelled < 10 {
 		t.Error("the streams contain too few")
 	}
 }

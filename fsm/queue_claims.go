@@ -27,7 +27,8 @@ func (t *txn) dropClaim(j *model.Job) { t.putClaim(j, nil, nil) }
 func (t *txn) putClaim(j *model.Job, devices []string, preempts *model.Preemption) {
 	for _, each := range t.Ranks(j) {
 		row := *each
-		if row.Gates &^= model.GateClaim; len(devices) > 0 {
+		row.Gates &^= model.GateClaim
+		if len(devices) > 0 {
 			row.Gates |= model.GateClaim
 		}
 		if row.Rank == 0 {
@@ -83,7 +84,8 @@ func (v *View) claimEndMS(j *model.Job) int64 {
 		return keptUntilMS(j)
 	}
 	placed := *j
-	if setCeiling(v, &placed, j.Claim); len(j.Claim) == 0 || placed.MaxRuntimeS == 0 {
+	setCeiling(v, &placed, j.Claim)
+	if len(j.Claim) == 0 || placed.MaxRuntimeS == 0 {
 		return 0
 	}
 	graceMS := int64(0)
@@ -112,7 +114,8 @@ func (t *txn) dropClaims() {
 	}
 	t.sched = newScheduler(t.View)
 	for _, j := range slices.Collect(t.claimants) {
-		if t.dropTakeover(j); j.HeldAfter != 0 { // a --keep hold must not return to the queue
+		t.dropTakeover(j)
+		if j.HeldAfter != 0 { // a --keep hold must not return to the queue
 			t.deleteJob(j.Number)
 		}
 	}

@@ -57,7 +57,8 @@ func TestTheSoftQuotaAndTheHardLimitAreIndependent(t *testing.T) {
 	l.refused(command.NotFound, &command.QuotaSet{User: "ann", Off: true})
 	l.refused(command.BadRequest, atMost(-1))
 	l.ok(&command.QuotaSet{User: "ann", KeepDevices: true, MaxOff: true})
-	if expect(2, 16); len(l.m.View().Quotas()) != 1 {
+	expect(2, 16)
+	if len(l.m.View().Quotas()) != 1 {
 		t.Error("an empty row is left")
 	}
 }
@@ -68,7 +69,8 @@ func TestOnePassStaysWithinTheHardLimit(t *testing.T) {
 	l.wantCounted(2)
 	w := l.waiting(jobs[2].Number)
 	wantCodes(t, w.reasons, WaitLimit)
-	if wantWords(t, w.reasons[0].Message, "limit is 2", "--preemptible"); w.start.After != jobs[0].Number {
+	wantWords(t, w.reasons[0].Message, "limit is 2", "--preemptible")
+	if w.start.After != jobs[0].Number {
 		t.Errorf("it is expected to start after job %d, want %d", w.start.After, jobs[0].Number)
 	}
 	if advice := l.m.View().AdviseJob(l.queued(gpus(1, 0, 0)), AdviceLimits{}, l.m.View().NowMS()); len(advice) != 1 || !advice[0].Preemptible {
@@ -110,7 +112,8 @@ func TestAJobAtTheLimitReservesNothingAndEndsNoJob(t *testing.T) {
 	l.ok(unused(hourMS, own, other))
 	l.wantService("own", model.ServiceReady)
 	l.wantService("other", model.ServiceReady)
-	if l.wantClaim(j); l.m.View().Reservation() != nil {
+	l.wantClaim(j)
+	if l.m.View().Reservation() != nil {
 		t.Errorf("it has reserved %+v", l.m.View().Reservation())
 	}
 	wantWords(t, l.waiting(j.Number).reason(t, WaitLimit).Message, "services")

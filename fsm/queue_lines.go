@@ -233,7 +233,8 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 			if ahead.higher == (lineKey{}) && v.outranks(&k, &job) {
 				ahead.higher = k
 			}
-			if ahead.count++; job.order.Less(k.order) && at.Before(earliest) {
+			ahead.count++
+			if job.order.Less(k.order) && at.Before(earliest) {
 				ahead.later, earliest = k, at
 			}
 			return true

@@ -256,7 +256,8 @@ func TestARestoreOfALostClusterDropsClaims(t *testing.T) {
 		next := l.elsewhere(l.backup(), queue)
 		r := register("a", "i2", spec("g0", 0, "vram", "80G"), spec("g1", 0, "vram", "80G"))
 		r.Protocol, r.Jobs = model.ProtocolRequeue, []model.JobRef{ref(victim)}
-		if next.ok(r); queue {
+		next.ok(r)
+		if queue {
 			next.wantClaim(j, "a:g0", "a:g1")
 		} else if !next.device("a:g1").Free() {
 			t.Errorf("%+v", next.device("a:g1"))

@@ -181,16 +181,19 @@ func (l *log) step(r *rand.Rand, p pace) {
 	if dueMS, ok := v.SweepAtMS(); ok && dueMS-v.UptimeMS() <= leftMS {
 		l.advanceMS(max(dueMS-v.UptimeMS(), 0))
 		l.ok(&command.Sweep{})
-	} else if l.advanceMS(max(leftMS, 0)); first != nil {
-		l.ok(exited(first, "i1", 0))
-	} else if active := v.Active(); len(active) > 0 && r.IntN(3) == 0 {
-		l.ok(exited(active[r.IntN(len(active))], "i1", 0))
-	} else if p.fillers && r.IntN(2) == 0 {
-		l.queued(randomFiller(r))
 	} else {
-		s := randomJob(r)
-		s.MaxRuntimeS = 1 + s.MaxRuntimeS*p.stepMS/hourMS
-		l.queued(s)
+		l.advanceMS(max(leftMS, 0))
+		if first != nil {
+			l.ok(exited(first, "i1", 0))
+		} else if active := v.Active(); len(active) > 0 && r.IntN(3) == 0 {
+			l.ok(exited(active[r.IntN(len(active))], "i1", 0))
+		} else if p.fillers && r.IntN(2) == 0 {
+			l.queued(randomFiller(r))
+		} else {
+			s := randomJob(r)
+			s.MaxRuntimeS = 1 + s.MaxRuntimeS*p.stepMS/hourMS
+			l.queued(s)
+		}
 	}
 	for _, j := range l.m.View().Active() {
 		if j.State == model.JobAssigned {

@@ -36,7 +36,8 @@ func newTrial(v *View) *trial {
 
 // add adds a job that is in the queue or has a claim.
 func (t *trial) add(j *model.Job) {
-	if t.jobs[j.Number] = j; scheduler.Considers(j) {
+	t.jobs[j.Number] = j
+	if scheduler.Considers(j) {
 		t.sched.Add(j)
 	}
 	if j.Preemptible && j.Preempts != nil {
@@ -48,7 +49,8 @@ func (t *trial) add(j *model.Job) {
 // gates.
 func (t *trial) remove(number uint64) *model.Job {
 	j := *t.jobs[number]
-	if delete(t.jobs, number); scheduler.Considers(&j) {
+	delete(t.jobs, number)
+	if scheduler.Considers(&j) {
 		t.sched.Remove(&j)
 	}
 	if j.Preempts != nil {
@@ -131,7 +133,8 @@ func (t *trial) limitEnd(j model.Job, devices []string, startMS int64) int64 {
 	if j.EndByMS != 0 {
 		keptMS = max(keptUntilMS(&j), startMS)
 	}
-	if setCeiling(t.v, &j, devices); j.MaxRuntimeS == 0 {
+	setCeiling(t.v, &j, devices)
+	if j.MaxRuntimeS == 0 {
 		return keptMS
 	}
 	endMS := startMS + occupationMS(&j)
@@ -183,7 +186,8 @@ func (t *trial) free(l *model.Lease) {
 	party, n := scheduler.PartyOfLease(l)
 	t.sched.Use(party, -n)
 	t.update(l.Devices, func(d *model.Device) {
-		if d.Lease, d.FreeByMS, d.Victim = 0, 0, nil; d.State == model.DeviceBusy {
+		d.Lease, d.FreeByMS, d.Victim = 0, 0, nil
+		if d.State == model.DeviceBusy {
 			d.State = model.DeviceReady
 		}
 		if d.ClaimedBy != 0 {

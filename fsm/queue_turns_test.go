@@ -56,7 +56,8 @@ func TestOnlyANewClusterBeginsWithFairTurns(t *testing.T) {
 		"restored from on":  {func(l *log) { upgraded(l); l.restore(withTurns(t, 1).backup(), command.BackupRestore{Lost: "old"}) }, true},
 	} {
 		l := began(t)
-		if c.history(l); l.m.View().Settings().FairTurns != c.want {
+		c.history(l)
+		if l.m.View().Settings().FairTurns != c.want {
 			t.Errorf("%s: fair_turns is not %v", name, c.want)
 		}
 	}
@@ -90,7 +91,8 @@ func randomQueue(l *log, r *rand.Rand, limitS int64) {
 		s.Priority = []int8{0, 0, 0, -1, 2}[r.IntN(5)]
 		l.queued(s)
 		l.advanceMS(r.Int64N(20 * minuteMS))
-		if active := l.m.View().Active(); r.IntN(4) == 0 {
+		active := l.m.View().Active()
+		if r.IntN(4) == 0 {
 			l.ok(exited(active[r.IntN(len(active))], "i1", 0))
 		}
 	}

@@ -200,7 +200,8 @@ func (t *txn) abandonUploads(host string, cause model.Unsaved) {
 		}
 		w := *j.Work
 		w.Unsaved = cause
-		if t.putWork(j, w); j.WantsUpload() {
+		t.putWork(j, w)
+		if j.WantsUpload() {
 			t.emitResults(j, "its results are not stored, because "+cause.Text())
 		}
 	}

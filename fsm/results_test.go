@@ -344,7 +344,8 @@ func TestAJobThatRanAtTheBackupGetsANoteUnlessItsHostStillHasThatAttempt(t *test
 			if continues {
 				b.BootID, b.Jobs, notes = l.m.View().Agent("a").BootID, []model.JobRef{ref(j)}, nil
 			}
-			if l.ok(b); continues {
+			l.ok(b)
+			if continues {
 				l.ok(requeueOf(j))
 				l.ok(afterSignal(j, 0))
 			} else {

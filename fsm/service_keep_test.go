@@ -102,7 +102,8 @@ func TestARestartOfAServiceDelaysNoPromisedStart(t *testing.T) {
 	}
 	l.endKilled()
 	last := l.running(l.llmJob(model.JobAssigned))
-	if inTime(); last.MaxRuntimeS != 1200 {
+	inTime()
+	if last.MaxRuntimeS != 1200 {
 		t.Errorf("its limit is %d s, want the remaining 1200", last.MaxRuntimeS)
 	}
 	l.ok(unused(0, last))

@@ -41,7 +41,8 @@ func (s *stream) change() any {
 	b := &command.JobChange{Job: s.jobNumber(), By: pick(s, "ann", "bob"), Admin: !s.one(4)}
 	if queued := slices.Collect(pick(s, v.AllQueued(), v.claimants)); len(queued) > 0 && !s.one(8) {
 		j := pick(s, queued...)
-		if b.Job = j.Number; j.InArray() && s.one(2) {
+		b.Job = j.Number
+		if j.InArray() && s.one(2) {
 			b.Job, b.Array = j.Array, true
 		}
 	}
@@ -101,7 +102,8 @@ func (s *stream) addEndOptions(spec *model.JobSpec) {
 // addStop lets some reports be about a stop or a grace signal, also false ones, and most programs with KeepS fail.
 func (s *stream) addStop(b *command.JobFinish) {
 	j := s.l.m.View().Job(b.Job)
-	switch b.Warned = s.one(4); {
+	b.Warned = s.one(4)
+	switch {
 	case j != nil && j.KeepS != 0 && !s.one(4):
 		b.End, b.Origin, b.ExitCode, b.Warned = model.EndExited, model.OriginJob, new(int32(1)), false
 	case (j != nil && stopping(j) && s.one(2)) || s.one(20):
@@ -143,7 +145,8 @@ func TestLawsHoldWithStopsAndKeptDevices(t *testing.T) {
 		for i := range entries {
 			before := l.m.View()
 			l.entries = nil
-			if s.stepWithIdleDevices(); i%20 == 0 {
+			s.stepWithIdleDevices()
+			if i%20 == 0 {
 				other, l.entries = restored(t, l.m), nil
 			}
 			for _, e := range l.entries {
@@ -154,7 +157,8 @@ func TestLawsHoldWithStopsAndKeptDevices(t *testing.T) {
 			if other.Digest() != l.m.Digest() {
 				t.Fatalf("round %d, index %d: the digest is %s, and %s after a snapshot", round, l.index, l.m.Digest(), other.Digest())
 			}
-			if countReturns(before, l.m.View(), seen); l.m.View().claims.len() > 0 {
+			countReturns(before, l.m.View(), seen)
+			if l.m.View().claims.len() > 0 {
 				backup, earlier = contents(t, l.m), l.m.View()
 			}
 		}

@@ -35,7 +35,8 @@ func TestABundleIsNeededUntilItsLastJobHasEnded(t *testing.T) {
 			}
 			got = append(got, fmt.Sprint(b.Job.ID(), " ", b.ID[:1]))
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			t.Errorf("needed are %q, want %q", got, want)
 		}
 	}

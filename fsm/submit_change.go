@@ -109,7 +109,8 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 	t.events = slices.Grow(t.events, s.Queued)
 	for _, j := range members {
 		row := *j
-		if link(&row, array); row.State == model.JobQueued {
+		link(&row, array)
+		if row.State == model.JobQueued {
 			t.putChanged(row, b, what)
 		} else if row.Template != nil {
 			t.notePriority(&row, b)

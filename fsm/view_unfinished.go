@@ -103,7 +103,8 @@ func (v *View) matching(f *UnfinishedFilter, state model.JobState) (rows []*mode
 // listQueue yields all jobs of AllQueued.
 func (v *View) listQueue(yield func(Listed) bool) {
 	for number, at := range v.places {
-		if at.Job = v.jobs.get(number); !yield(at) {
+		at.Job = v.jobs.get(number)
+		if !yield(at) {
 			return
 		}
 	}
@@ -152,7 +153,8 @@ func (v *View) places(yield func(uint64, Listed) bool) {
 	position, unpinned := 0, 0
 	pinned := map[string]int{} // never iterated
 	next := func(number uint64, devices string) bool {
-		if position++; devices == "" {
+		position++
+		if devices == "" {
 			unpinned++
 			return yield(number, Listed{Place: unpinned, Position: position})
 		}

@@ -202,7 +202,8 @@ func TestFollowingAdviceThatSaysNowStartsTheJob(t *testing.T) {
 				advice = l.m.View().Advise(s, AdviceLimits{}, l.nowMS())
 			} else {
 				number = queue[r.IntN(len(queue))]
-				if s = specs[number]; r.IntN(4) == 0 {
+				s = specs[number]
+				if r.IntN(4) == 0 {
 					s.Priority, s.Name = int8(of(-3, 0, 2)), "changed"
 					specs[number] = s
 					l.ok(&command.JobChange{Job: number, Priority: &s.Priority, Name: &s.Name})

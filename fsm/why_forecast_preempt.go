@@ -51,7 +51,8 @@ func (t *forecaster) addPreemption() {
 			continue
 		}
 		if j := v.jobs.get(v.victimNumber(l)); j != nil {
-			if t.track(j, l); v.jobs.get(l.Jobs[0]).KillRequested {
+			t.track(j, l)
+			if v.jobs.get(l.Jobs[0]).KillRequested {
 				killed = append(killed, j)
 			}
 		}
@@ -65,7 +66,8 @@ func (t *forecaster) addPreemption() {
 		t.stop(t.runs[j.Number], claimant)
 	}
 	for j := range v.claimants {
-		if t.add(j); j.Preempts != nil {
+		t.add(j)
+		if j.Preempts != nil {
 			t.claimed(j, j.Claim)
 			continue
 		}

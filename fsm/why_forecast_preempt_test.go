@@ -43,7 +43,8 @@ func TestAJobBehindBackgroundWorkHasAKnownStart(t *testing.T) {
 	startMS := v.NowMS() + 6*minuteMS + fillerStopMS
 
 	e, _ := v.Explain(gpus(2, 0, 3600), v.NowMS())
-	if wantCodes(t, e.Reasons, WaitClaim); e.Start.AtMS != startMS || !strings.Contains(e.Reasons[0].Message, victim.ID()) {
+	wantCodes(t, e.Reasons, WaitClaim)
+	if e.Start.AtMS != startMS || !strings.Contains(e.Reasons[0].Message, victim.ID()) {
 		t.Errorf("before the submit: %+v, %+v", e.Start, e.Reasons)
 	}
 	if got := e.Devices[1]; got.Job != victim.Number || got.LatestEndMS != startMS {
@@ -55,18 +56,21 @@ func TestAJobBehindBackgroundWorkHasAKnownStart(t *testing.T) {
 
 	claimant, behind, idle := l.queued(gpus(2, 0, 3600)), l.queued(gpus(1, 0, 60)), l.queued(filler(1, 0))
 	w := l.waiting(claimant.Number)
-	if wantCodes(t, w.reasons, WaitClaim); w.start.AtMS != startMS || w.start.After != victim.Number {
+	wantCodes(t, w.reasons, WaitClaim)
+	if w.start.AtMS != startMS || w.start.After != victim.Number {
 		t.Errorf("the claimant: %+v", w)
 	}
 	if stop := l.m.View().Forecast(v.NowMS(), nil).StopOf(victim); stop != (Stop{startMS, claimant.Number}) {
 		t.Errorf("the victim: %+v", stop)
 	}
 	w = l.waiting(behind.Number)
-	if wantCodes(t, w.reasons, WaitClaimed); w.start.AtMS != startMS+scheduler.OccupationMS(3600) || !strings.Contains(w.reasons[0].Message, claimant.ID()) {
+	wantCodes(t, w.reasons, WaitClaimed)
+	if w.start.AtMS != startMS+scheduler.OccupationMS(3600) || !strings.Contains(w.reasons[0].Message, claimant.ID()) {
 		t.Errorf("the job behind: %+v", w)
 	}
 	w = l.waiting(idle.Number)
-	if wantCodes(t, w.reasons, WaitPreemptible, WaitClaimed, WaitBehind); strings.Contains(w.reasons[2].Message, "turns") {
+	wantCodes(t, w.reasons, WaitPreemptible, WaitClaimed, WaitBehind)
+	if strings.Contains(w.reasons[2].Message, "turns") {
 		t.Errorf("turns do not decide between ordinary and preemptible jobs: %+v", w)
 	}
 }
