@@ -60,7 +60,8 @@ func TestEachJobOfAnArrayRunsOnceThroughAKilledLeaderAndAgent(t *testing.T) {
 	var all, failed []string
 	for i, row := range rows[1:] {
 		value, result := strconv.Itoa(i), "succeeded"
-		if all = append(all, value); i%10 == 7 {
+		all = append(all, value)
+		if i%10 == 7 {
 			failed, result = append(failed, value), "failed"
 		}
 		if row[2] != value || row[3] != result || row[len(row)-1] != "result "+value {

@@ -16,7 +16,8 @@ func TestTheHostsOfEarlierAttemptsProvideTheirOutput(t *testing.T) {
 	await := func(line string) {
 		c.Eventually(line, func() error {
 			cmd, out, _ := c.RC(t.Context(), "logs", job)
-			if err := cmd.Run(); !strings.Contains(out.String(), line) {
+			err := cmd.Run()
+			if !strings.Contains(out.String(), line) {
 				return fmt.Errorf("the output is %q (%v)", out, err)
 			}
 			return nil

@@ -113,7 +113,8 @@ func TestQueuedJobsRunTheirOwnEditsWithoutClientAndLeader(t *testing.T) {
 		t.Errorf("the files of %s are %v, %v", jobs[3], files, err)
 	}
 	out := strings.SplitAfter(c.MustRC(p.run("--hosts", "2", "--gpus", "1")...), "\n")
-	if slices.Sort(out); strings.Join(out, "") != "0: "+p.prints(3)+"1: "+p.prints(3) {
+	slices.Sort(out)
+	if strings.Join(out, "") != "0: "+p.prints(3)+"1: "+p.prints(3) {
 		t.Errorf("two hosts printed %q", out)
 	}
 	c.wantPrivateFiles(t, jobs[3], eve)

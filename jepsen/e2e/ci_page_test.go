@@ -31,7 +31,8 @@ func TestTheStepsOfTheCIPageFetchReportsAndCancelTheirJob(t *testing.T) {
 	}
 	wantExit := func(cmd *exec.Cmd, want int) {
 		t.Helper()
-		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != want {
+		err := cmd.Wait()
+		if cmd.ProcessState.ExitCode() != want {
 			t.Fatalf("%s: %v, want the exit code %d\n%s", cmd, err, want, cmd.Stderr)
 		}
 	}

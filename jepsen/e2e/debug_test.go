@@ -80,8 +80,9 @@ func TestDebugArchiveHasNoSecretsAndNeedsNoLeader(t *testing.T) {
 	script := fmt.Sprintf("echo %s''%s $HF_TOKEN $PLAIN; exit 3 # %s", output[:9], output[9:], canary("command line"))
 	job, stdout, stderr := c.RC(t.Context(), "run", "--name", canary("name"), "--env", "PLAIN="+canary("variable"), "--secret", "HF_TOKEN", "--", "sh", "-c", script)
 	job.Env = append(c.Env(ann), "HF_TOKEN="+canary("secret"))
-	if err := job.Run(); !strings.Contains(stdout.String(), output) {
-		t.Fatalf("the job has not run: %v\n%s%s", err, stdout, stderr)
+	exit := job.Run()
+	if !strings.Contains(stdout.String(), output) {
+		t.Fatalf("the job has not run: %v\n%s%s", exit, stdout, stderr)
 	}
 	fault := fmt.Appendf(nil, `{"reason":%q}`, canary("fault"))
 	for _, device := range []string{"box:gpu0", "box:gpu1"} {

@@ -95,7 +95,8 @@ func (d *demo) finish(stdout io.Reader, rest string, code int, message string) {
 	if err != nil || string(got) != rest {
 		d.t.Errorf("stdout ends with %q, want %q: %v", got, rest, err)
 	}
-	if err := d.Wait(); d.ProcessState.ExitCode() != code || !strings.Contains(d.printed(), message) {
+	err = d.Wait()
+	if d.ProcessState.ExitCode() != code || !strings.Contains(d.printed(), message) {
 		d.t.Errorf("%v, want exit code %d and %q:\n%s", err, code, message, d.printed())
 	}
 	if files, err := os.ReadDir(d.temp); err != nil || len(files) > 0 {

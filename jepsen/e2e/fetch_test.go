@@ -73,7 +73,8 @@ func (d *desk) rc(code int, message string, args ...string) string {
 	d.t.Helper()
 	cmd, stdout, stderr := d.RC(d.t.Context(), args...)
 	cmd.Dir, cmd.Env = d.dir, append(cmd.Env, d.env...)
-	if _ = cmd.Run(); cmd.ProcessState.ExitCode() != code || !strings.Contains(stderr.String(), message) {
+	_ = cmd.Run()
+	if cmd.ProcessState.ExitCode() != code || !strings.Contains(stderr.String(), message) {
 		d.t.Fatalf("rc %q: %v, want exit code %d and %q:\n%s%s", args, cmd.ProcessState, code, message, stdout, stderr)
 	}
 	if stdout.Len() == 0 {

@@ -143,7 +143,8 @@ func TestARankThatStartsLateGetsItsSignalWithTheOthersWithoutALeader(t *testing.
 	}
 	c.Nodes[0].Start(t)
 	apart := math.Abs(at[1] - at[0])
-	if t.Logf("the signals are %.3f s apart", apart); apart >= late-1 {
+	t.Logf("the signals are %.3f s apart", apart)
+	if apart >= late-1 {
 		t.Error("want both at the time of rank 0")
 	}
 }

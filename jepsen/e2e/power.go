@@ -25,7 +25,8 @@ func (c *Cluster) PowerOff(agent *Proc) {
 	c.Eventually("end of the jobs of "+agent.ID, func() error {
 		// Each process of a job inherits the locks of its simulated devices.
 		left := findProcesses(func(pid int) bool { return pid != os.Getpid() && agent.dataOpenIn(pid) })
-		if killAll(left); len(left) > 0 {
+		killAll(left)
+		if len(left) > 0 {
 			return fmt.Errorf("%d processes were left", len(left))
 		}
 		return nil

@@ -32,7 +32,8 @@ func TestAPurgedCredentialIsOnNoDisk(t *testing.T) {
 	c.WaitVoters()
 	c.UntilRC("files", "j-2", "--purge")
 	c.Eventually("the end of the deletion", func() error {
-		if c.UntilRC("files", "j-1", "--purge"); holders() != "" {
+		c.UntilRC("files", "j-1", "--purge")
+		if holders() != "" {
 			return fmt.Errorf("it is still in:\n%s", holders())
 		}
 		return nil

@@ -72,7 +72,8 @@ func TestCommandsReportReplacedFilesOutsideOfTheOutput(t *testing.T) {
 	// rc mcp has the token of a client, and can repeat only the jobs of that token.
 	asClient := func(args ...string) string {
 		cmd, _, stderr := c.RC(t.Context(), append([]string{"run", "-n", "--gpus", "1"}, args...)...)
-		if cmd.Env = c.Env(ClientToken); cmd.Run() != nil {
+		cmd.Env = c.Env(ClientToken)
+		if cmd.Run() != nil {
 			t.Fatalf("rc run %q: %s", args, stderr)
 		}
 		return c.lastJob().ID

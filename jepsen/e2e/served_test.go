@@ -78,7 +78,8 @@ func TestAFetchShowsItsProgressAndSurvivesItsLeaderAndBothAgents(t *testing.T) {
 			if now.Bytes < last.Bytes {
 				t.Fatalf("the fetch went back from %+v to %+v", last, now)
 			}
-			if last = now; now.Bytes < goal {
+			last = now
+			if now.Bytes < goal {
 				return fmt.Errorf("%+v", now)
 			}
 			return nil

@@ -69,7 +69,8 @@ func (s style) sh(script string) string {
 	cmd := exec.CommandContext(s.t.Context(), "sh", "-exc", script)
 	cmd.Dir, cmd.Env = s.dir, s.env
 	out, err := cmd.CombinedOutput()
-	if s.t.Logf("%s", out); err != nil {
+	s.t.Logf("%s", out)
+	if err != nil {
 		s.t.Fatal(err)
 	}
 	return string(out)

@@ -54,7 +54,8 @@ func (p *provider) SetUserinfoFromToken(ctx context.Context, info *oidc.UserInfo
 }
 
 func (p *provider) TokenRequestByRefreshToken(ctx context.Context, token string) (op.RefreshTokenRequest, error) {
-	if p.refreshes.Add(1); p.removed.Load() {
+	p.refreshes.Add(1)
+	if p.removed.Load() {
 		return nil, errors.New("no such user")
 	}
 	return p.Storage.TokenRequestByRefreshToken(ctx, token)

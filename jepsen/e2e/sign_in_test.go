@@ -49,13 +49,15 @@ func (d *desk) signIn(p signInPage, account, want string, args ...string) {
 	}
 	var out strings.Builder
 	for lines := bufio.NewScanner(pipe); lines.Scan(); {
-		if out.WriteString(lines.Text() + "\n"); strings.HasPrefix(lines.Text(), "https://") {
+		out.WriteString(lines.Text() + "\n")
+		if strings.HasPrefix(lines.Text(), "https://") {
 			if err := p.visit(ctx, lines.Text(), account); err != nil {
 				d.t.Fatal(err)
 			}
 		}
 	}
-	if err := cmd.Wait(); !strings.Contains(out.String(), want) {
+	err := cmd.Wait()
+	if !strings.Contains(out.String(), want) {
 		d.t.Fatalf("%s: %v, want %q:\n%s", account, err, want, &out)
 	}
 }
@@ -99,7 +101,8 @@ func TestPeopleSignInAndLeave(t *testing.T) {
 	for range 4 {
 		commands.Go(func() { zoe.rc(0, "", "whoami") })
 	}
-	if commands.Wait(); p.refreshes.Load() != 1 {
+	commands.Wait()
+	if p.refreshes.Load() != 1 {
 		t.Errorf("concurrent commands have refreshed %d times", p.refreshes.Load())
 	}
 

@@ -142,7 +142,8 @@ func TestEachLeaseHasItsOwnTmuxAndScreen(t *testing.T) {
 	for i, hold := range []string{first, second} {
 		s.must("ssh", "rc-"+hold, fmt.Sprintf("tmux new -d -s %s sh work %[1]s && screen -dmS %[1]s sh work screen-%[1]s", hold))
 		device, pid, _ := strings.Cut(s.line(filepath.Join(home, hold)), " ")
-		if pids = append(pids, pid); device != fmt.Sprint("box:gpu", i) {
+		pids = append(pids, pid)
+		if device != fmt.Sprint("box:gpu", i) {
 			t.Fatalf("tmux in hold %s has the device %s", hold, device)
 		}
 		s.line(filepath.Join(home, "screen-"+hold))

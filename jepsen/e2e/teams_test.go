@@ -70,7 +70,8 @@ func (d *department) placed(t *testing.T, name string) string {
 	}
 	var hosts []string
 	for _, view := range devices {
-		if host, _, _ := strings.Cut(view.Device.ID, ":"); view.Holder == name {
+		host, _, _ := strings.Cut(view.Device.ID, ":")
+		if view.Holder == name {
 			hosts = append(hosts, host)
 		}
 	}

@@ -16,7 +16,8 @@ func TestADistantTieBreakerHandsOverAndTheLogExplainsEachLeader(t *testing.T) {
 		t.Helper()
 		c.Eventually(pattern, func() error {
 			cmd, out, _ := c.RC(t.Context(), args...)
-			if err := cmd.Run(); !regexp.MustCompile(pattern).MatchString(out.String()) {
+			err := cmd.Run()
+			if !regexp.MustCompile(pattern).MatchString(out.String()) {
 				return fmt.Errorf("rc %q: %v:\n%s", args, err, out)
 			}
 			return nil

@@ -126,7 +126,8 @@ func (u colleague) pausedSync(marker string) *exec.Cmd {
 			time.Sleep(time.Millisecond)
 		}
 		_ = cmd.Process.Signal(syscall.SIGSTOP) // it may have ended
-		if u.must("rc hosts"); isHalfway() {    // meanwhile, what was under way has arrived
+		u.must("rc hosts")
+		if isHalfway() { // meanwhile, what was under way has arrived
 			return cmd
 		}
 		_ = cmd.Process.Signal(syscall.SIGCONT)
