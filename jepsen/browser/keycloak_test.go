@@ -93,7 +93,8 @@ func startKeycloak(t *testing.T, c *e2e.Cluster) string {
 		if err != nil {
 			return err
 		}
-		if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		_ = resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
 			return fmt.Errorf("status %d", resp.StatusCode)
 		}
 		return nil

@@ -75,7 +75,8 @@ func (s *served) dial(ctx context.Context) (net.Conn, error) {
 }
 
 func (s *served) serveProgram(w http.ResponseWriter, r *http.Request) {
-	if s.received.Add(1); !strings.HasPrefix(r.URL.Path, "/echo") {
+	s.received.Add(1)
+	if !strings.HasPrefix(r.URL.Path, "/echo") {
 		s.program.ServeHTTP(w, r)
 		return
 	}
@@ -275,7 +276,8 @@ func TestARequestThatWasSentIsNeverRepeated(t *testing.T) {
 		s.program.HandleFunc("/drop", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 		s.program.HandleFunc("/old", func(w http.ResponseWriter, r *http.Request) { // only the close ends its body
 			conn, _, _ := http.NewResponseController(w).Hijack()
-			if _, _ = io.WriteString(conn, "HTTP/1.0 200 OK\r\n\r\npart"); r.URL.RawQuery == "wait" {
+			_, _ = io.WriteString(conn, "HTTP/1.0 200 OK\r\n\r\npart")
+			if r.URL.RawQuery == "wait" {
 				_, _ = io.Copy(io.Discard, conn)
 			}
 			_ = conn.Close()
@@ -409,7 +411,8 @@ func TestARequestWakesAServiceAndWaitsForTwoMinutes(t *testing.T) {
 		must(t, err)
 		began = time.Now()
 		all(func(a answer) {
-			if a.refused(t, 503, wire.CodeServiceUnavailable, "rc service start m"); time.Since(began) > time.Second || a.header.Get("Retry-After") != "" {
+			a.refused(t, 503, wire.CodeServiceUnavailable, "rc service start m")
+			if time.Since(began) > time.Second || a.header.Get("Retry-After") != "" {
 				t.Errorf("a stopped service after %v: %v", time.Since(began), a)
 			}
 		})

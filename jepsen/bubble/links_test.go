@@ -146,7 +146,8 @@ func TestAnUnreachableControllerIsRemovedPromptlyAndAuditedAsRemoved(t *testing.
 			time.Sleep(15 * time.Second)
 			began := time.Now()
 			_, err := f.rc.PreviewRemoval(t.Context(), id)
-			if f.remove(id); err != nil || time.Since(began) > 2*time.Second {
+			f.remove(id)
+			if err != nil || time.Since(began) > 2*time.Second {
 				t.Errorf("%s: %v after %v of virtual time", id, err, time.Since(began))
 			}
 		}

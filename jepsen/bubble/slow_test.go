@@ -75,7 +75,8 @@ func (c slowConn) Write(p []byte) (written int, err error) {
 	for packet := range slices.Chunk(p, slowPacket) {
 		c.link.carry(len(packet))
 		n, err := c.Conn.Write(packet)
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 	}

@@ -170,20 +170,24 @@ func TestOnlyElectionsAfterTimeoutsAreAProblem(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if timeOut(2); len(elections()) != 0 {
+		timeOut(2)
+		if len(elections()) != 0 {
 			t.Errorf("after planned changes and two timeouts: %+v", elections())
 		}
-		if timeOut(1); len(elections()) != 1 || f.statusFrom(f.rc).Health != wire.Degraded {
+		timeOut(1)
+		if len(elections()) != 1 || f.statusFrom(f.rc).Health != wire.Degraded {
 			t.Errorf("after three timeouts: %+v", f.statusFrom(f.rc))
 		}
 		if _, scrape := f.get(f.leader(), "/metrics"); !strings.Contains(string(scrape), `rc_raft_leader_changes_total{cause="silence"} 3`) {
 			t.Errorf("the metrics do not count three timeouts:\n%s", scrape)
 		}
-		if time.Sleep(wire.ElectionWindow); len(elections()) != 0 {
+		time.Sleep(wire.ElectionWindow)
+		if len(elections()) != 0 {
 			t.Errorf("much later: %+v", elections())
 		}
 		timeOut(3)
-		if restartAll(); len(elections()) != 0 {
+		restartAll()
+		if len(elections()) != 0 {
 			t.Errorf("after the elections were replayed from the log: %+v", elections())
 		}
 	})

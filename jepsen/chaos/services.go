@@ -95,7 +95,8 @@ func (l *load) call(u *user, name string, asleep bool) (job string) {
 		c.Status, c.Response = response.StatusCode, string(body)
 		return errors.Join(err, response.Body.Close())
 	}()
-	if c.Return = l.now(); err != nil {
+	c.Return = l.now()
+	if err != nil {
 		c.Status, c.Response = 0, err.Error()
 	}
 	if l.ctx.Err() == nil {

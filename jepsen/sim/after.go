@@ -39,7 +39,8 @@ type parent struct {
 // false if the result of a job was never seen.
 func (x *checker) parentOf(d model.Dependency) (p parent, known bool) {
 	first, size := d.Job, uint64(1)
-	if j := x.rows[d.Job]; d.Array {
+	j := x.rows[d.Job]
+	if d.Array {
 		size = x.arrayOf(d.Job).size
 	} else if j != nil && j.Hosts > 1 {
 		first, size = d.Job-uint64(j.Rank), uint64(j.Hosts)

@@ -153,11 +153,13 @@ func (s *step) arrayLimit(a *array, rows []*model.Job) {
 		case j.State.Active():
 			active++
 		case j.State == model.JobQueued:
-			if queued++; j.Gates&model.GateAtOnce != 0 {
+			queued++
+			if j.Gates&model.GateAtOnce != 0 {
 				limited++
 			}
 		case j.State != model.JobSucceeded && (j.Lease != 0 || j.End == model.EndStartFailed):
-			if unsuccessful++; !j.KillRequested {
+			unsuccessful++
+			if !j.KillRequested {
 				failed++
 			}
 		}
@@ -179,7 +181,8 @@ func (s *step) arrayLimit(a *array, rows []*model.Job) {
 		if !justCanceled || a.killed || s.mayCancel(j) {
 			continue
 		}
-		if s.w.count("job cancelled after failures in its array"); maxFails == 0 || unsuccessful < maxFails {
+		s.w.count("job cancelled after failures in its array")
+		if maxFails == 0 || unsuccessful < maxFails {
 			s.fail("job %d was cancelled after %d failures in its array, which allows %d", j.Number, unsuccessful, maxFails)
 		}
 	}

@@ -246,11 +246,13 @@ func (s *step) submitted(j *model.Job, r command.Result) {
 	tooLarge := limited && sizeOf(j) > limit
 	switch r.Code {
 	case command.HostOfGroup:
-		if s.w.count("submit refused for a group"); len(admitted) == len(matching) {
+		s.w.count("submit refused for a group")
+		if len(admitted) == len(matching) {
 			s.fail("a job of %s (%s) is refused, and may use each matching host: %s", j.Submitter, j.Identity, r.Message)
 		}
 	case command.AboveMax:
-		if s.w.count("submit refused for a limit"); !tooLarge {
+		s.w.count("submit refused for a limit")
+		if !tooLarge {
 			s.fail("a job of %s is refused, and is within the limit: %s", j.Submitter, r.Message)
 		}
 	case command.OK:

@@ -184,7 +184,8 @@ func (s *step) keptFaults() {
 			continue
 		}
 		if hold := s.now.Job(l.Jobs[0]); hold.HeldAfter != 0 {
-			if s.w.count("kept device failed"); !hold.KillRequested {
+			s.w.count("kept device failed")
+			if !hold.KillRequested {
 				s.fail("hold %d still keeps %s, which has a fault", hold.Number, d.ID)
 			}
 		}

@@ -65,7 +65,8 @@ func (c *clients) plainSpec() model.JobSpec {
 func (h *host) setDefects(d defects) {
 	h.w.note("host %s has the defects %+v", h.name, d)
 	changed := d.reported != h.defects.reported
-	if h.defects = d; changed {
+	h.defects = d
+	if changed {
 		h.setFree(80)
 	}
 }

@@ -18,7 +18,8 @@ import (
 // work counts as saved only once that is stored.
 func (s *step) savedPaths(r *run, b *command.ResultsReport) {
 	hasRest := b.Sizes != nil && b.Sizes.RestFiles > 0
-	if r.dueRequest = 0; hasRest && r.served && s.old.FeatureLevel() >= command.LevelSavedRest {
+	r.dueRequest = 0
+	if hasRest && r.served && s.old.FeatureLevel() >= command.LevelSavedRest {
 		r.dueRequest = b.Request
 		return
 	}
@@ -28,7 +29,8 @@ func (s *step) savedPaths(r *run, b *command.ResultsReport) {
 // savedRest checks that the upload report for the rest changes neither the outcome of rc save nor
 // the stored result paths.
 func (s *step) savedRest(r *run, b *command.ResultsReport) {
-	if r.dueRequest = 0; b.Unsaved == 0 {
+	r.dueRequest = 0
+	if b.Unsaved == 0 {
 		s.w.count("rest of a save stored")
 		r.savedMS = s.now.UptimeMS()
 	} else {
@@ -119,7 +121,8 @@ func (x *checker) checkRestRetention() {
 			if noRest || h.newest != x.w.bundles[b.ID] || x.lostBefore(b.Job) {
 				continue
 			}
-			if x.w.count("rest kept with its paths"); !retained[h.rest] {
+			x.w.count("rest kept with its paths")
+			if !retained[h.rest] {
 				x.w.fail("the controllers keep the paths of job %d for longer than its rest", b.Job.Number)
 			}
 		}

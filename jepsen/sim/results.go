@@ -137,7 +137,8 @@ func (c *clients) addSource(s *model.JobSpec, j *model.Job) {
 		d = model.Dependency{Job: j.Array, Array: true}
 	}
 	s.From = append(s.From, d)
-	if d.Any = true; c.w.rng.IntN(4) > 0 {
+	d.Any = true
+	if c.w.rng.IntN(4) > 0 {
 		s.After = append(s.After, d)
 	}
 }

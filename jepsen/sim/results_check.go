@@ -263,7 +263,8 @@ func (s *step) recordReport(b *command.ResultsReport) {
 		s.w.count("results saved")
 		s.savedPaths(r, b)
 	}
-	if *newest = nil; b.Bundle != nil {
+	*newest = nil
+	if b.Bundle != nil {
 		*newest = s.w.bundles[b.Bundle.ID]
 		(*newest).recorded = true
 	}
@@ -529,7 +530,8 @@ func (x *checker) deleted(h *host, d *directory) {
 func (x *checker) evicted(b *bundle) {
 	x.w.count("results evicted")
 	job := b.of.Job
-	if j := x.last.Job(job); !slices.Contains(x.historyOf(job).bundles(), b) || x.lostBefore(x.rows[job]) {
+	j := x.last.Job(job)
+	if !slices.Contains(x.historyOf(job).bundles(), b) || x.lostBefore(x.rows[job]) {
 		return
 	} else if unfinished := j != nil && !j.State.Terminal(); unfinished || (x.readerOf(job) != 0 && !b.givenUp) {
 		x.w.fail("the results of job %d are not among the needed bundles", job)

@@ -54,7 +54,8 @@ func (w *World) interruptTraining() {
 	j := oneOf(w, jobs...)
 	h, away := w.hostNamed(j.Host), w.between(35*time.Second, 150*time.Second)
 	w.note("host %s of job %d is away for %v", h.name, j.Number, away)
-	if h.cut(away); w.chance(50) {
+	h.cut(away)
+	if w.chance(50) {
 		h.reboot()
 		if w.options.crashes && h == w.hosts[0] && w.chance(50) { // only this one, so that the cluster keeps a host
 			h.gone = true
@@ -231,7 +232,8 @@ func (s *step) returnedToQueue(was *model.Job, r *run, a *model.Agent) {
 		if waitedMS < owedMS {
 			s.fail("job %d has waited %d ms for host %s, which alone has %d ms of its work", was.Number, waitedMS, was.Host, owedMS)
 		}
-		if r.givenUp = r.waited; r.waited {
+		r.givenUp = r.waited
+		if r.waited {
 			s.w.count("job retried without its host after its wait")
 		}
 	}

@@ -71,7 +71,8 @@ func (s *step) stoppedJob(was, is *model.Job) {
 	}
 	if !stopped || s.stopped[is.Lease] || is.Hold != 0 {
 		if _, before := stopOf(was); before && !stopped && is.Lease == was.Lease && is.State.Active() {
-			if s.w.count("stop overridden by a kill"); !is.KillRequested {
+			s.w.count("stop overridden by a kill")
+			if !is.KillRequested {
 				s.fail("the stop of job %d was withdrawn", is.Number)
 			}
 		}
@@ -425,7 +426,8 @@ func (s *step) claims() {
 		switch is := s.now.Job(was.Number); {
 		case is == nil || is.State.Terminal():
 		case is.State.Active() && was.Preempts != nil:
-			if s.w.count("claimant placed"); !slices.Contains(was.Claim, is.Devices[0]) {
+			s.w.count("claimant placed")
+			if !slices.Contains(was.Claim, is.Devices[0]) {
 				s.w.count("claimant placed elsewhere")
 			}
 		case is.State.Active():

@@ -21,7 +21,8 @@ func (s *step) newServingJob(j *model.Job) {
 	}
 	from, devices := s.rows[j.Takeover.Hold], slices.Concat(j.Claim, j.Devices)
 	if from.Serves != nil && len(devices) > 0 && !slices.Contains(from.Devices, devices[0]) {
-		if s.w.count("service moved"); s.now.Agent(from.Host).Drain == nil {
+		s.w.count("service moved")
+		if s.now.Agent(from.Host).Drain == nil {
 			s.fail("job %d passes the queue for other devices than those of job %d, without a drain", j.Number, from.Number)
 		}
 		return
@@ -72,7 +73,8 @@ func (s *step) serviceRestarts() {
 		if !ready {
 			continue
 		}
-		if delete(s.correctBy, was.Name); set {
+		delete(s.correctBy, was.Name)
+		if set {
 			s.correctBy[was.Name] = 0
 		}
 		j := s.old.Job(was.Job)

@@ -45,7 +45,8 @@ func TestSlurmPrintsWhatIsRecorded(t *testing.T) {
 	cluster.Env = append(cluster.Env, "PATH="+programs+":"+os.Getenv("PATH"))
 
 	test := func(t *testing.T, c testCase) {
-		if output := c.run(t, t.TempDir(), cluster.Env); *record {
+		output := c.run(t, t.TempDir(), cluster.Env)
+		if *record {
 			c.record(t, output)
 		} else {
 			compare(t, c.file(recorded), output)
@@ -82,7 +83,8 @@ func runInSandbox(t *testing.T) {
 	if errors.Is(err, sandbox.ErrNoNamespaces) {
 		t.Skip("needs root:", err)
 	}
-	if must(t, err); code != 0 {
+	must(t, err)
+	if code != 0 {
 		t.Errorf("the test in the sandbox exited with code %d; its output is above", code)
 	}
 }

@@ -387,7 +387,8 @@ func (s *site) showFirst() (shown, output map[string]string) {
 	shown["/v1/settings"] = regexp.MustCompile(`"no_serve_grace_ms":\d+,`).ReplaceAllString(shown["/v1/settings"], "") // it no longer exists
 	for _, job := range decode[wire.JobList](s.t, shown["/v1/jobs"]).Jobs {
 		path := "/v1/jobs/" + job.ID
-		if shown[path] = s.get(path); job.State != "queued" {
+		shown[path] = s.get(path)
+		if job.State != "queued" {
 			output[path+"/logs"] = s.get(path + "/logs")
 		}
 	}
