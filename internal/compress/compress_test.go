@@ -80,7 +80,8 @@ func TestSendersShareTheMemoryOfOneEncoder(t *testing.T) {
 	if got, err := Unpack(first, len(text)); err != nil || !bytes.Equal(got, text) {
 		t.Errorf("later blocks have changed the first one: %v", err)
 	}
-	if runtime.GC(); shared.packer.Value() != nil {
+	runtime.GC()
+	if shared.packer.Value() != nil {
 		t.Error("an unused encoder keeps its memory")
 	}
 }

@@ -66,11 +66,13 @@ func (m *Styled) add(part []byte) []byte {
 	m.held, m.text, m.out = append(m.held, part...), m.text[:0], m.out[:0]
 	for _, b := range part {
 		shown := m.shows(b)
-		if m.isText = append(m.isText, shown); shown {
+		m.isText = append(m.isText, shown)
+		if shown {
 			m.text = append(m.text, b)
 		}
 	}
-	if m.release(m.visible.Next(m.text)); len(m.held)-len(m.visible.tail) > maxHeldCodes {
+	m.release(m.visible.Next(m.text))
+	if len(m.held)-len(m.visible.tail) > maxHeldCodes {
 		m.release(m.visible.End())
 	}
 	return m.out

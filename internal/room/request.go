@@ -110,7 +110,8 @@ func write(file string, need Space) error {
 		return err
 	}
 	_, err = fmt.Fprintf(f, "%d %d\n", need.Bytes, need.Files)
-	if closeErr := f.Close(); err == nil {
+	closeErr := f.Close()
+	if err == nil {
 		err = closeErr
 	}
 	return err

@@ -63,7 +63,8 @@ func fakeInstaller(args []string) error {
 				return errors.New("error: Failed to build " + value)
 			}
 			chosen[filepath.Base(dir)] = "fork"
-			if text, _ := os.ReadFile(dir + "/requirements.txt"); !slices.Contains(args, "--no-deps") {
+			text, _ := os.ReadFile(dir + "/requirements.txt")
+			if !slices.Contains(args, "--no-deps") {
 				wanted = append(wanted, strings.Fields(string(text))...)
 			}
 		}

@@ -283,7 +283,8 @@ func (j *job) exec(command []string) error {
 		if errors.Is(err, exec.ErrDot) { // the user has chosen the PATH
 			err = nil
 		}
-		if program = cmp.Or(found, j.Fallback); err != nil && j.Fallback == "" {
+		program = cmp.Or(found, j.Fallback)
+		if err != nil && j.Fallback == "" {
 			advice := cmp.Or(script.StartAdvice(command[0], "."), "install it with --setup, or give its path")
 			return &failure{exitNotFound, command[0] + ": command not found in the environment or in PATH; " + advice}
 		}

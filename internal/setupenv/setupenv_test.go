@@ -81,7 +81,8 @@ func (s submitted) with(name, text string) submitted {
 func (h *host) command(p Plan, files submitted, script string, env ...string) *exec.Cmd {
 	h.jobs++
 	id := fmt.Sprint("j-", h.jobs)
-	if p.Store, p.Lease = h.store, uint64(h.jobs); p.Files == "" {
+	p.Store, p.Lease = h.store, uint64(h.jobs)
+	if p.Files == "" {
 		p.Files = filepath.Join(h.dir, id)
 	}
 	must(h.t, os.MkdirAll(p.Files, 0o700))
@@ -214,7 +215,8 @@ func (s *started) await(text string) {
 	s.t.Helper()
 	for all := ""; !strings.Contains(all, text); {
 		line, err := s.stderr.ReadString('\n')
-		if all += line; err != nil {
+		all += line
+		if err != nil {
 			s.t.Fatalf("the job has ended without %q:\n%s", text, all)
 		}
 	}
@@ -224,7 +226,8 @@ func (s *started) await(text string) {
 func (s *started) end(code int, stdout string) string {
 	s.t.Helper()
 	rest, _ := io.ReadAll(s.stderr)
-	if _ = s.Wait(); s.ProcessState.ExitCode() != code || s.stdout.String() != stdout {
+	_ = s.Wait()
+	if s.ProcessState.ExitCode() != code || s.stdout.String() != stdout {
 		s.t.Errorf("got %v and %q, want exit code %d and %q:\n%s", s.ProcessState, &s.stdout, code, stdout, rest)
 	}
 	return string(rest)

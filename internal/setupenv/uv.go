@@ -129,7 +129,8 @@ func hasOwnIndex(dir string) bool {
 	files := []string{dir + "/uv.toml", dir + "/pyproject.toml", os.Getenv("UV_CONFIG_FILE"), configHome() + "/uv/uv.toml", "/etc/uv/uv.toml"}
 	return os.Getenv("UV_DEFAULT_INDEX")+os.Getenv("UV_INDEX_URL") != "" || slices.ContainsFunc(files, func(file string) bool {
 		text, _ := os.ReadFile(file) // most do not exist
-		if _, ofUV, _ := strings.Cut(string(text), "[tool.uv"); file == files[1] {
+		if file == files[1] {
+			_, ofUV, _ := strings.Cut(string(text), "[tool.uv")
 			text = []byte(ofUV)
 		}
 		return len(text) > 0 && regexp.MustCompile(`(?m)^\s*(index-url|default\s*=\s*true|no-index)`).Match(text)

@@ -152,7 +152,8 @@ func (r *Record) Renew(ctx context.Context, path string, cluster Cluster) error 
 		return err
 	}
 	changed := !stored.Due.Equal(r.Due)
-	if *r = stored; changed && !r.IsDue() {
+	*r = stored
+	if changed && !r.IsDue() {
 		return nil
 	}
 	r.Due = time.Now().Round(0).Add(retryAfter)

@@ -354,7 +354,8 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 	case c.Mode.IsRegular():
 		w.withholdCredentials(c, s)
 	case c.Mode.IsDir():
-		if s = w.withholdCredentials(c, s); !c.withheld {
+		s = w.withholdCredentials(c, s)
+		if !c.withheld {
 			w.startVisit(c, s, wg)
 		}
 	}

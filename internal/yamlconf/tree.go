@@ -295,7 +295,8 @@ func (d *Document) convertMapping(n *node, from ast.MapNode) error {
 			return nil // convert reports it
 		}
 		if each.Key().IsMergeKey() {
-			if merged = append(merged, value); value.kind == list {
+			merged = append(merged, value)
+			if value.kind == list {
 				merged = slices.Concat(merged[:len(merged)-1], value.items)
 			}
 			continue

@@ -44,7 +44,8 @@ func TestOneChangeSendsFewObjects(t *testing.T) {
 	const changes = 150
 	before, total := keys(entries), 0
 	for n := range changes {
-		switch i := random.IntN(len(entries)); n % 3 {
+		i := random.IntN(len(entries))
+		switch n % 3 {
 		case 0:
 			entries[i].Size, entries[i].Modified = size(), int64(n+1)
 		case 1:

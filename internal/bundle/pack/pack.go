@@ -202,7 +202,8 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 		wg.Go(func() { s.Modified = tree.Modified(ctx) })
 	}
 	err := p.hash(ctx, tree, pieces, keys, m.Data)
-	if wg.Wait(); err != nil {
+	wg.Wait()
+	if err != nil {
 		return nil, err
 	}
 	s.Manifest = m.Encode()
@@ -282,7 +283,8 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, 
 	var done, total int64
 	for i := range pieces {
 		sum, ok := p.known[keys[i]]
-		if refs[i] = (bundle.Ref{Sum: sum, Size: pieces[i].size}); !ok {
+		refs[i] = bundle.Ref{Sum: sum, Size: pieces[i].size}
+		if !ok {
 			todo, total = append(todo, i), total+pieces[i].size
 		}
 	}
@@ -305,7 +307,8 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, 
 		object := buffers[worker][:pieces[i].size]
 		var differs error
 		err := pieces[i].read(tree, object, func(e *worktree.Entry, now worktree.Stamp) {
-			if stable = false; !p.acceptGrowth(tree, e, now) {
+			stable = false
+			if !p.acceptGrowth(tree, e, now) {
 				differs = changedError(e)
 			}
 		})
@@ -328,7 +331,8 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, 
 			p.cached[refs[i].Sum] = slices.Clone(object)
 			p.cachedBytes += pieces[i].size
 		}
-		if done += pieces[i].size; p.Progress != nil {
+		done += pieces[i].size
+		if p.Progress != nil {
 			p.Progress(done, total)
 		}
 	})

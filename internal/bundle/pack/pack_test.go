@@ -103,11 +103,13 @@ func TestASnapshotHasTheFilesAndTheSameTreeHasTheSameID(t *testing.T) {
 	want["link"] = "d0/1"
 	must(t, errors.Join(os.Symlink("d0/1", dir+"/link"), os.Symlink("d0/1", twin+"/link")))
 	first, read := take(t, dir, indexDir)
-	if expect(t, first, want); first.Files != 10 || first.Bytes != total || read != total {
+	expect(t, first, want)
+	if first.Files != 10 || first.Bytes != total || read != total {
 		t.Errorf("%d files with %d bytes; read %d of %d", first.Files, first.Bytes, read, total)
 	}
 	again, read := take(t, dir, indexDir)
-	if expect(t, again, want); again.ID != first.ID || read != 0 {
+	expect(t, again, want)
+	if again.ID != first.ID || read != 0 {
 		t.Errorf("unchanged: read %d bytes, and the ID is %s instead of %s", read, again.ID, first.ID)
 	}
 	if other, _ := take(t, twin, ""); other.ID != first.ID {
@@ -116,7 +118,8 @@ func TestASnapshotHasTheFilesAndTheSameTreeHasTheSameID(t *testing.T) {
 	write(t, dir+"/d2/9", "edited")
 	want["d2/9"] = "edited"
 	edited, read := take(t, dir, indexDir)
-	if expect(t, edited, want); read != 6 {
+	expect(t, edited, want)
+	if read != 6 {
 		t.Errorf("read %d bytes after an edit", read)
 	}
 }

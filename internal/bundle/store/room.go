@@ -244,7 +244,8 @@ func (s *Store) yield(bundles []*entry, owner Owner) (all, own int64) {
 			if refs[o]++; refs[o] < o.refs {
 				continue
 			}
-			if all += o.cost(); e.key.Owner == owner {
+			all += o.cost()
+			if e.key.Owner == owner {
 				own += o.weight()
 			}
 		}

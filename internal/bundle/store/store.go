@@ -209,7 +209,8 @@ func (s *Store) State(key Key) (State, bool) {
 	}
 	state := State{Bytes: e.bytes}
 	for o := range e.all {
-		if state.Total += o.size; o.present {
+		state.Total += o.size
+		if o.present {
 			state.Have += o.size
 		} else {
 			state.Missing = append(state.Missing, bundle.Ref{Sum: o.sum, Size: o.size})

@@ -216,7 +216,8 @@ func (w *writer) writeFile(ctx context.Context, parent *os.Root, name string, e 
 	if err = data.copyTo(ctx, Appender(f, e.Sparse), e.Size, w.Progress); err == nil {
 		err = w.setAccess(f, e)
 	}
-	if closeErr := f.Close(); err == nil {
+	closeErr := f.Close()
+	if err == nil {
 		err = closeErr
 	}
 	if err != nil || e.Modified == 0 {

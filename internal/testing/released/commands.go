@@ -35,7 +35,8 @@ func grammarOf(t *tree, program string) (*grammar, error) {
 		if err != nil {
 			return nil, err
 		}
-		if g.add(parser.Model.Node); len(g.nodes) > 1 {
+		g.add(parser.Model.Node)
+		if len(g.nodes) > 1 {
 			return g, nil
 		}
 	}
@@ -66,7 +67,8 @@ func (g *grammar) mirror(t types.Type) reflect.Type {
 		}
 		_, isVerb := tag.Lookup("cmd")
 		_, isEmbedded := tag.Lookup("embed")
-		switch inner := pointee(field.Type()); {
+		inner := pointee(field.Type())
+		switch {
 		case isVerb:
 			mirrored.Type = g.mirror(inner)
 			tags = append(tags, fmt.Sprintf(`struct:"%d"`, len(g.structs)))

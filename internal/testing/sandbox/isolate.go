@@ -54,7 +54,8 @@ func Isolate(ctx context.Context, dir string, args ...string) (int, error) {
 	} else if err != nil {
 		return 0, err
 	}
-	if err := cmd.Wait(); cmd.ProcessState == nil || !cmd.ProcessState.Exited() {
+	err := cmd.Wait()
+	if cmd.ProcessState == nil || !cmd.ProcessState.Exited() {
 		return 0, err
 	}
 	return cmd.ProcessState.ExitCode(), nil

@@ -84,7 +84,8 @@ func (e executor) runAll(ctx context.Context, runs []run) ([]result, error) {
 	results, errs := make([][]result, len(runs)), make([]error, len(runs))
 	do := func(i int) {
 		begun := time.Now()
-		if results[i], errs[i] = e.runOne(ctx, runs[i], filepath.Join(e.logs, fmt.Sprint(i)), &crowded); ctx.Err() == nil {
+		results[i], errs[i] = e.runOne(ctx, runs[i], filepath.Join(e.logs, fmt.Sprint(i)), &crowded)
+		if ctx.Err() == nil {
 			out.Print(describeRun(runs[i], results[i], time.Since(begun)))
 		}
 	}

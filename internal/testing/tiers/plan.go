@@ -175,7 +175,8 @@ func (p *plan) check(tests catalog) error {
 			names = []string{r.pkg}
 		}
 		for _, name := range names {
-			if key := [2]string{r.pkg, name}; !r.again {
+			if !r.again {
+				key := [2]string{r.pkg, name}
 				if other, ok := assigned[key]; ok {
 					errs = append(errs, fmt.Errorf("%s: %s is already assigned at %s; to run it twice, add the word again", r.place, name, other))
 				}
