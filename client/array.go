@@ -97,7 +97,8 @@ func (c *Client) WaitArray(ctx context.Context, id string, onProgress func(*wire
 				return array, nil
 			}
 			pause := arrayPace - time.Since(begun)
-			if since.Index = index; index == 0 {
+			since.Index = index
+			if index == 0 {
 				pause = pollEvery
 			}
 			err = clock.Sleep(ctx, max(pause, 0))

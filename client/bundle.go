@@ -225,7 +225,8 @@ func uploadError(err error) error {
 func (u *bundleUpload) update(change func(*BundleProgress)) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if change(&u.progress); u.report != nil {
+	change(&u.progress)
+	if u.report != nil {
 		u.report(u.progress)
 	}
 }

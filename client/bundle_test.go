@@ -52,7 +52,8 @@ func (l *bundleLeader) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answerError(w, http.StatusBadRequest, wire.CodeBadRequest)
 	case r.URL.Path == "/v1/bundles":
 		state := wire.BundleState{Stored: l.stored}
-		if m, _ := bundle.DecodeManifest(body); !l.stored {
+		m, _ := bundle.DecodeManifest(body)
+		if !l.stored {
 			l.missing = map[string]bool{}
 			for _, ref := range m.Objects() {
 				l.missing[ref.Sum.String()], state.Missing = true, append(state.Missing, ref.Sum.String())

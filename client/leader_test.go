@@ -68,7 +68,8 @@ func TestRequestsAfterPrepareNeedNoNewConnections(t *testing.T) {
 		for range 2 {
 			requests.Go(func() { _, _ = c.Settings(t.Context()) })
 		}
-		if requests.Wait(); prepared != 2 || n.dialled("a:1") != 2 {
+		requests.Wait()
+		if prepared != 2 || n.dialled("a:1") != 2 {
 			t.Errorf("%d connections before two requests and %d after them, want 2", prepared, n.dialled("a:1"))
 		}
 	})

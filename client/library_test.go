@@ -99,7 +99,8 @@ func TestJobsWaitForAHoldOfAnyGPU(t *testing.T) {
 
 	var positions []int
 	job, err := c.WaitScheduled(ctx, jobs[1].ID, func(position int) {
-		if positions = append(positions, position); position == 2 {
+		positions = append(positions, position)
+		if position == 2 {
 			noError(t, c.Kill(ctx, jobs[0].ID, "bob"))
 			return
 		}

@@ -226,7 +226,8 @@ func TestLongCallsLeaveASilentControllerAsSoonAsTheClusterKnows(t *testing.T) {
 						t.Fatal(err)
 					}
 					within(t, begun, detection+200*time.Millisecond)
-					if synctest.Wait(); cluster.waiting.Load() != 0 {
+					synctest.Wait()
+					if cluster.waiting.Load() != 0 {
 						t.Error("requests of the monitor have outlived the call")
 					}
 					begun = time.Now()

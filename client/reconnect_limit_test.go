@@ -23,7 +23,8 @@ func TestWaitForNetworkOutlastsTheRetryTimeout(t *testing.T) {
 		"result": func(ctx context.Context) error { _, err := c.WaitTerminal(ctx, "j-1", 0); return err },
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		if err := wait(ctx); !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err := wait(ctx)
+		if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			t.Errorf("the wait for the %s has ended by itself: %v", name, err)
 		}
 		cancel()

@@ -90,7 +90,8 @@ func (r *refresher) ensure(ctx context.Context, refused bool) error {
 		if needed() {
 			within = refreshWithin
 		}
-		if r.err = r.renew(ctx, within); ctx.Err() == nil {
+		r.err = r.renew(ctx, within)
+		if ctx.Err() == nil {
 			r.tried = time.Now()
 		}
 	}

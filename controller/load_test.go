@@ -115,7 +115,8 @@ func TestOnlyRepeatedDelaysAreStarvation(t *testing.T) {
 		if !s.isRecent() {
 			t.Error("repeated delays do not count as starvation")
 		}
-		if time.Sleep(wire.OverloadWindow); s.isRecent() {
+		time.Sleep(wire.OverloadWindow)
+		if s.isRecent() {
 			t.Error("the starvation has not ended")
 		}
 	})

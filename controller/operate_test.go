@@ -139,7 +139,8 @@ func TestOneControllerHoldsTheFeatureLevelUntilAReload(t *testing.T) {
 	released.MaxFeatureLevel = 0
 	succeed(t, c2.Reload(released))
 	level(fsm.New(fsm.Options{}).Knows())
-	if succeed(t, c2.Reload(held)); c2.Peer().HeldLevel != 0 {
+	succeed(t, c2.Reload(held))
+	if c2.Peer().HeldLevel != 0 {
 		t.Errorf("a limit below the level of the cluster holds level %d", c2.Peer().HeldLevel)
 	}
 }

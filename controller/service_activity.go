@@ -24,7 +24,8 @@ func (c *Controller) serviceActivity(view *fsm.View) map[string]api.ServiceActiv
 	unready, all := c.unreadyJobs(view), map[string]api.ServiceActivity{}
 	for _, s := range services {
 		a := api.ServiceActivity{Job: s.Job, LastRequest: c.gateway.LastUse(s, c.now(view))}
-		if r := unready[s.Job]; s.State.HasJob() {
+		if s.State.HasJob() {
+			r := unready[s.Job]
 			a.Cause, a.FailingMS = textfmt.Ellipsis(r.Cause, wire.MaxLastLine), r.FailingMS
 		}
 		all[s.Name] = a

@@ -20,7 +20,8 @@ func TestTheSnapshotAlarmNamesTheControllerAndClears(t *testing.T) {
 	if list := c.alarms.list(); len(list) != 1 || list[0].Code != wire.AlarmSnapshot || !strings.Contains(list[0].Message, "c2") {
 		t.Errorf("%+v", list)
 	}
-	if c.reportHealth(raftnode.Health{}, now); len(c.alarms.list()) != 0 {
+	c.reportHealth(raftnode.Health{}, now)
+	if len(c.alarms.list()) != 0 {
 		t.Errorf("%+v", c.alarms.list())
 	}
 }

@@ -138,12 +138,14 @@ func (p *arrayPage) addLinks(cursor string) {
 	link := func(cursor string) string { return p.address("cursor", cursor) }
 	first, _ := model.ParseArrayID(p.Array.ID)
 	if at, _ := model.ParseJobID(cursor); at > first {
-		if p.First = link(""); p.Result == "" && at > first+membersOnPage {
+		p.First = link("")
+		if p.Result == "" && at > first+membersOnPage {
 			p.Previous = link(model.JobID(at - membersOnPage))
 		}
 	}
 	if p.NextCursor != "" {
-		if p.Next = link(p.NextCursor); p.Result == "" {
+		p.Next = link(p.NextCursor)
+		if p.Result == "" {
 			p.Last = link(model.JobID(first + uint64((p.Array.Size-1)/membersOnPage*membersOnPage)))
 		}
 	}

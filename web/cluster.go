@@ -132,7 +132,8 @@ func (p *clusterPage) addLog(log *wire.RaftLog, before uint64, q url.Values) {
 		p.Log = append(p.Log, logLine{e, at})
 	}
 	p.Gaps = log.Gaps
-	if p.Paged = before != 0; log.More {
+	p.Paged = before != 0
+	if log.More {
 		q.Set("before", strconv.FormatUint(log.Next, 10))
 		p.Older = "/cluster?" + q.Encode() + "#log"
 	}

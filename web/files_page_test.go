@@ -177,7 +177,8 @@ func TestTheCommandThatCopiesAResultStartsWhereRcCpDoes(t *testing.T) {
 func TestResultsOfAHostThatIsAwayHaveANextStep(t *testing.T) {
 	a, b := withResults(t, map[string]string{"score": "0.93"})
 	a.job.State, a.job.Work.Stored.Complete = "running", false
-	if b.shows("/jobs/j-3", 200, `data-results="running"`); a.copies.Load() != 0 {
+	b.shows("/jobs/j-3", 200, `data-results="running"`)
+	if a.copies.Load() != 0 {
 		t.Error("the page of a job, which refreshes itself, has started a copy")
 	}
 	b.shows("/jobs/j-3/results", 200, "0.93", "later changes are missing", "box0 is not responding", "!data-live")

@@ -88,7 +88,8 @@ func (v *visit) sendPicture(w http.ResponseWriter, s *resultSource, name string)
 			name, pixels/1e6, s.copyCommand(name))
 	}
 	out := beginFile(w, name, kind, int64(len(data)))
-	if h := w.Header(); v.r.URL.Query().Has("inline") { // in the browser's own viewer, which needs styles to zoom
+	if v.r.URL.Query().Has("inline") { // in the browser's own viewer, which needs styles to zoom
+		h := w.Header()
 		h.Set("Content-Disposition", strings.Replace(h.Get("Content-Disposition"), "attachment", "inline", 1))
 		h.Set("Content-Security-Policy", h.Get("Content-Security-Policy")+"; style-src 'unsafe-inline'")
 	}

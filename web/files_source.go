@@ -232,7 +232,8 @@ func (s *resultSource) listHost(ctx context.Context, each func(bundle.Entry)) er
 	if err != nil && !errors.Is(err, errTooLarge) {
 		return err
 	}
-	if _, cut := resultlist.Read(bytes.NewReader(list.data), each); err == nil {
+	_, cut := resultlist.Read(bytes.NewReader(list.data), each)
+	if err == nil {
 		return cut
 	}
 	return err

@@ -112,7 +112,8 @@ func (v *visit) jobs() (any, error) {
 		return p, err
 	}
 	rows, next, err := v.listJobs(v.ctx, o)
-	if p.Jobs = rows; next != "" {
+	p.Jobs = rows
+	if next != "" {
 		q.Set("cursor", next)
 		p.Next = "/jobs?" + q.Encode()
 	}

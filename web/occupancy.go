@@ -157,7 +157,8 @@ func (a activity) groupsOf(devices []wire.DeviceView, now time.Time) (groups []d
 	for _, d := range slices.SortedStableFunc(slices.Values(devices), byNumber) {
 		if o := occupancyOf(&d); len(groups) == 0 || groups[len(groups)-1].occupancy != o {
 			g := deviceGroup{occupancy: o}
-			if p := a.periods[d.Device.ID]; d.JobID != "" {
+			if d.JobID != "" {
+				p := a.periods[d.Device.ID]
 				g.EndsBy, g.IdleSince = p.End, p.IdleSince
 				if p.Start.IsZero() {
 					p.Start = now.Add(-time.Duration(d.ElapsedSeconds) * time.Second)

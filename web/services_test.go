@@ -98,7 +98,8 @@ func TestTheRestartsOfAServiceAreOneRowAmongTheJobs(t *testing.T) {
 		for ; n > 0 && strconv.Itoa(len(list.Jobs)) != q.Get("limit"); n-- {
 			list.Jobs = append(list.Jobs, wire.Job{ID: "j-" + strconv.Itoa(n), Kind: "job", Submitter: "ann", Name: "qwen", Service: "qwen"})
 		}
-		if list.NextCursor = strconv.Itoa(n); n == 0 {
+		list.NextCursor = strconv.Itoa(n)
+		if n == 0 {
 			list.Jobs[len(list.Jobs)-1].Service, list.NextCursor = "", ""
 		}
 		return list

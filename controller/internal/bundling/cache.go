@@ -97,7 +97,8 @@ func (l local) cache(ctx context.Context, key store.Key, from string) error {
 		}
 		defer l.k.caching.Release(1)
 		var unhurried atomic.Int64
-		if unhurried.Store(1); !s.Has(key, key.ID) {
+		unhurried.Store(1)
+		if !s.Has(key, key.ID) {
 			_ = l.k.pull(ctx, s, need{key: key, cacheOnly: true}, from, &unhurried) // best effort
 		}
 	})

@@ -287,7 +287,8 @@ func (k *Keeper) Applied(events []command.Event) {
 		if j == nil || !j.HasDirectory() {
 			continue
 		}
-		if k.changed.Store(true); j.Bundle == nil {
+		k.changed.Store(true)
+		if j.Bundle == nil {
 			continue
 		}
 		// The jobs of an array share one bundle, so it is enough to check the finished job with the

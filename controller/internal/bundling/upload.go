@@ -154,7 +154,8 @@ func refuse[T any](ctx context.Context, k *Keeper, key store.Key, all []response
 			return fmt.Errorf("%w: the files of your jobs would take %s; wait until some have ended, or ask an administrator for more (max_bundle_share_bytes, bundle_space)",
 				api.ErrBundleShare, detail(r.err, store.ErrShare))
 		case errors.Is(r.err, store.ErrNoRoom):
-			if full = append(full, r.node); reason == "" {
+			full = append(full, r.node)
+			if reason == "" {
 				reason = "on " + r.node + ", " + detail(r.err, store.ErrNoRoom)
 			}
 		case r.err != nil:
