@@ -103,7 +103,8 @@ func TestSyncBetweenMachines(t *testing.T) {
 	}
 	for _, args := range []string{"links -only sync,save", "links -only sync -controllers 5", "links -only behind -size 10 -rate 1000", "mirror"} {
 		out, err := exec.CommandContext(t.Context(), "go", strings.Fields("run . "+args)...).CombinedOutput()
-		if t.Logf("%s", out); err != nil {
+		t.Logf("%s", out)
+		if err != nil {
 			t.Error(err)
 		}
 	}

@@ -160,8 +160,9 @@ func measureSecondSave(t *testing.T, bin e2e.Binaries) {
 	took := reached("twice").Sub(reached("begun"))
 	sent := counter(t, c.Agent, "io", "wchar") - before
 	c.MustRC("kill", id)
+	t.Logf("sent %.1f MB in %v", float64(sent)/1e6, took)
 	// An object at each end of the change, and the manifest.
-	if t.Logf("sent %.1f MB in %v", float64(sent)/1e6, took); sent > changed+3<<20 {
+	if sent > changed+3<<20 {
 		t.Errorf("that is much more than the %d bytes that have changed", changed)
 	}
 }

@@ -174,7 +174,8 @@ func (c constants) evaluate(dir string, file *ast.File, e ast.Expr) (constant.Va
 	case *ast.BinaryExpr:
 		x, errX := c.evaluate(dir, file, e.X)
 		y, errY := c.evaluate(dir, file, e.Y)
-		if by, _ := constant.Uint64Val(y); e.Op == token.SHL {
+		by, _ := constant.Uint64Val(y)
+		if e.Op == token.SHL {
 			return constant.Shift(x, e.Op, uint(by)), errors.Join(errX, errY)
 		}
 		return constant.BinaryOp(x, e.Op, y), errors.Join(errX, errY)

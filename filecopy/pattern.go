@@ -118,7 +118,8 @@ func requested(sources []string) func(name string) bool {
 		literal[nameOf(source)] = true
 		expanded, _ := alternatives(source) // the other side reports the error
 		for _, p := range expanded {
-			if patterns = append(patterns, nameOf(p)); nameOf(p) == "" {
+			patterns = append(patterns, nameOf(p))
+			if nameOf(p) == "" {
 				literal[""] = true
 			}
 		}

@@ -75,7 +75,8 @@ func TestSharedDirectoriesKeepTheirPermissions(t *testing.T) {
 			"dst/src": fs.ModeSetgid | 0o755, "dst/src/new/deep": fs.ModeSetgid | 0o750,
 		} {
 			info, err := os.Stat(name)
-			if must(t, err); info.Mode() != want|fs.ModeDir {
+			must(t, err)
+			if info.Mode() != want|fs.ModeDir {
 				t.Errorf("%s: %s has %v, want %v", way, name, info.Mode(), want)
 			}
 		}
@@ -126,7 +127,8 @@ func TestPatternsAndSeveralSourcesAreThoseOfAShell(t *testing.T) {
 		}
 	}
 	to := t.TempDir()
-	if mustCopy(t, "pull", "a.p?", to, Options{Patterns: true}); regularFiles(t, to) != "a.pt" {
+	mustCopy(t, "pull", "a.p?", to, Options{Patterns: true})
+	if regularFiles(t, to) != "a.pt" {
 		t.Errorf("the only match is %q", regularFiles(t, to))
 	}
 	if _, err := between(t, "pull", "run*/log", to, Options{Patterns: true}); err == nil || !strings.Contains(err.Error(), "run2/log") {

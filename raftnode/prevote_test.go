@@ -29,7 +29,8 @@ func TestExactlyOneOfTwoRivalsDeniesAPreVoteOncePerTerm(t *testing.T) {
 		if !winner.deny(c.loser, false) || after(c.loser, c.winner.ID, time.Hour).deny(c.winner, false) {
 			t.Errorf("%s: %s is not the only one that denies", name, c.winner.ID)
 		}
-		if winner.open(string(c.loser.ID), c.winner, time.Hour); winner.deny(c.loser, false) {
+		winner.open(string(c.loser.ID), c.winner, time.Hour)
+		if winner.deny(c.loser, false) {
 			t.Errorf("%s: denied again in the same term", name)
 		}
 		if after(c.winner, c.loser.ID, 0).deny(c.loser, false) {

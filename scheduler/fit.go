@@ -75,7 +75,8 @@ func (f *fleet) setCard(slot int, c card) {
 	}
 	f.slots[slot].card = c
 	if i, found := slices.BinarySearchFunc(f.cards, was, cardSlots.compare); found {
-		if f.cards[i].slots.set(slot, false); f.cards[i].slots.empty() {
+		f.cards[i].slots.set(slot, false)
+		if f.cards[i].slots.empty() {
 			f.cards = slices.Delete(f.cards, i, i+1)
 		}
 	}

@@ -270,7 +270,8 @@ func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 			if next.Job != 0 && next.Place.Less(place) {
 				continue
 			}
-			if s.examine(c, b); b.possible && atBest <= b.ownHosts && b.ownHosts < least {
+			s.examine(c, b)
+			if b.possible && atBest <= b.ownHosts && b.ownHosts < least {
 				common := int64((c.needs.hosts - b.ownHosts) * c.needs.perHost)
 				next = NextInLine{place.Number, place, max(common-s.countedFor(c), 0)}
 			}

@@ -18,7 +18,8 @@ func TestTheNextInLineDoesNotDependOnFormerCeilings(t *testing.T) {
 		}
 		s.Charge("b:g0", Charge{User: "ann"})
 		s.Add(job(2, 6*hour))
-		if s.Place(0, nil); !slices.Equal(s.JobsInLine(), []uint64{2}) {
+		s.Place(0, nil)
+		if !slices.Equal(s.JobsInLine(), []uint64{2}) {
 			t.Fatalf("%v are in line, want the job at the limit", s.JobsInLine())
 		}
 		s.Charge("b:g0", Charge{})

@@ -143,7 +143,8 @@ type preemption struct {
 // change applies a function to the devices that satisfy a condition.
 func (p *preemption) change(which func(*model.Device) bool, to func(*model.Device)) {
 	for _, d := range slices.Clone(p.devices) {
-		if row := *d; which(d) {
+		row := *d
+		if which(d) {
 			to(&row)
 			p.put(&row)
 			p.s.SetDeviceState(&row)
@@ -192,7 +193,8 @@ func (p *preemption) claim(j *model.Job, ids []string) {
 	row.Claim, row.Preempts = ids, &model.Preemption{AtMS: p.nowMS}
 	p.count(&row, 1)
 	p.change(among(ids), func(d *model.Device) {
-		if d.ClaimedBy = j.Number; j.MaxRuntimeS != 0 {
+		d.ClaimedBy = j.Number
+		if j.MaxRuntimeS != 0 {
 			d.ClaimedUntilMS = p.nowMS + p.afterMS + OccupationMS(j.MaxRuntimeS)
 		}
 	})

@@ -310,8 +310,9 @@ func (p *preemption) teamsPass() {
 				return
 			}
 			if i := slices.IndexFunc(p.claimants, func(k *model.Job) bool { return k.Number == number }); i >= 0 {
-				j := p.claimants[i]                                    // first sorts them
-				if p.keptReservation(); p.promised != p.s.Promised() { // first would go on to the promise if the sets are equal
+				j := p.claimants[i] // first sorts them
+				p.keptReservation()
+				if p.promised != p.s.Promised() { // first would go on to the promise if the sets are equal
 					p.first()
 				}
 				p.checkElsewhere(j, ids)

@@ -225,7 +225,8 @@ func (t *turns) update(o *owner) {
 		if o.listed {
 			t.waiting.Delete(o, nil)
 		}
-		if o.least, o.listed = least, waits; waits {
+		o.least, o.listed = least, waits
+		if waits {
 			t.waiting.Add(o, nil)
 		}
 	}
@@ -292,7 +293,8 @@ func (s *Scheduler) leave(p place) {
 		t.advanced, s.reserve.reordered = true, true
 	}
 	l.jobs.Delete(p.order, nil)
-	if l.head, _ = l.jobs.Min(); l.jobs.Len() == 0 {
+	l.head, _ = l.jobs.Min()
+	if l.jobs.Len() == 0 {
 		o.levels = slices.Delete(o.levels, i, i+1)
 	}
 	if p.order.Number == t.kept.Job {
@@ -350,7 +352,8 @@ func (t *turns) first(b *band) (first *lane, turn Turn) {
 	// The job usually belongs to one of the first parties in t.waiting, so look up a few of them
 	// before scanning every lane. One lookup costs about as much as scanning eight lanes.
 	found := false
-	if searches := 2 + len(b.lanes)/8; len(b.lanes) > 1 {
+	if len(b.lanes) > 1 {
+		searches := 2 + len(b.lanes)/8
 		if t.keeper != nil {
 			search(t.keeper)
 		}

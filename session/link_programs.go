@@ -146,7 +146,8 @@ func (p *programs) read(conn *programConn) {
 			return
 		}
 		if n > 0 {
-			if call.Used(); !call.responding {
+			call.Used()
+			if !call.responding {
 				call.responding = true
 				call.Responding()
 				// A final newline suggests that only the response headers have arrived. The program

@@ -244,7 +244,8 @@ func (s *State) Rows(q RowQuery) *JobRows {
 		if outsideQueue || alreadyListed {
 			return
 		}
-		if submitters[j.Submitter] = true; q.Limit > 0 && len(out.Rows) == q.Limit {
+		submitters[j.Submitter] = true
+		if q.Limit > 0 && len(out.Rows) == q.Limit {
 			out.More++
 		} else {
 			out.Rows = append(out.Rows, row)

@@ -58,7 +58,8 @@ func (s *source) read() error {
 		for _, m := range e.Members {
 			addresses[m.ID] = m.Addr
 		}
-		if s.term, s.index = e.Term, e.Index; e.Kind != inspect.Command {
+		s.term, s.index = e.Term, e.Index
+		if e.Kind != inspect.Command {
 			return nil
 		}
 		return json.NewEncoder(&s.entries).Encode(e)
@@ -79,7 +80,8 @@ func migrateControllers(dirOf func(id string) string, old []string, minority boo
 		if s.ClusterID != cmp.Or(newest.ClusterID, s.ClusterID) {
 			return "", fmt.Errorf("%q and %q belong to different clusters; migrate one at a time", newest.dir, dir)
 		}
-		if seen[s.NodeID] = true; cmp.Or(cmp.Compare(s.term, newest.term), cmp.Compare(s.index, newest.index)) > 0 {
+		seen[s.NodeID] = true
+		if cmp.Or(cmp.Compare(s.term, newest.term), cmp.Compare(s.index, newest.index)) > 0 {
 			newest = s
 		}
 	}

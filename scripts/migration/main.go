@@ -25,7 +25,8 @@ import (
 func main() {
 	to := flag.String("to", "", "the `NEW` data directory")
 	minority := flag.Bool("minority", false, "the directories of most controllers are lost")
-	if flag.Parse(); *to == "" || flag.NArg() == 0 {
+	flag.Parse()
+	if *to == "" || flag.NArg() == 0 {
 		fmt.Fprintln(os.Stderr, "usage: scripts/migrate --to NEW [--minority] OLD…\nOLD is the data directories of all controllers, that of one agent, or that of rcd dev.")
 		os.Exit(2)
 	}

@@ -63,7 +63,8 @@ func TestAnOldGoBuildsWithAWarningAndMakesNoRelease(t *testing.T) {
 				cmd := exec.Command(filepath.Join("..", script), args...)
 				var stderr strings.Builder
 				cmd.Stderr = &stderr
-				if err := cmd.Run(); cmd.ProcessState.ExitCode() != code {
+				err := cmd.Run()
+				if cmd.ProcessState.ExitCode() != code {
 					t.Errorf("%s: %v, want exit code %d\n%s", script, err, code, &stderr)
 				}
 				if advises := strings.Contains(stderr.String(), "GOTOOLCHAIN=go1.26.8"); advises == fixed {

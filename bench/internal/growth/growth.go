@@ -268,7 +268,8 @@ func rates(first, last counters, leader int) (r result) {
 	seconds := last.at.Sub(first.at).Seconds()
 	r.finished = float64(last.succeeded-first.succeeded) / seconds
 	for i := range last.cpu {
-		switch percent := 100 * (last.cpu[i] - first.cpu[i]).Seconds() / seconds; i {
+		percent := 100 * (last.cpu[i] - first.cpu[i]).Seconds() / seconds
+		switch i {
 		case leader:
 			r.leader = percent
 		case system.Members:
