@@ -1,33 +1,21 @@
-// The bench command measures the cost of the cluster with the real programs, and prints each figure beside its floor:
-// what the same machine needs for the same work without this project, measured in the same minutes.
+// The bench command measures rc with the real programs. Without a subcommand, it prints each figure
+// beside its floor: what the same machine needs for the same work without rc, in the same run.
 //
 //	go run ./bench
 //
-// Seven commands compare rc with Slurm and etcd, clusters of several sizes with each other, overloaded clusters
-// with idle ones, elections on slow disks with etcd's, --sync with rc cp, --mirror with --sync . --fetch,
-// and downloads to a distant laptop with rsync:
+// The subcommands make other comparisons:
 //
-//	go run ./bench peers
-//	go run ./bench growth
-//	go run ./bench overload
-//	go run ./bench elections
-//	go run ./bench links
-//	go run ./bench mirror
-//	go run ./bench distant
+//	go run ./bench peers      # rc with Slurm and etcd
+//	go run ./bench growth     # clusters of several sizes
+//	go run ./bench overload   # overloaded clusters with idle ones
+//	go run ./bench elections  # elections on slow disks with etcd's
+//	go run ./bench links      # --sync with rc cp
+//	go run ./bench mirror     # --mirror with --sync . --fetch
+//	go run ./bench distant    # downloads to a distant laptop with rsync
 //
-// No figure has a bound, because they depend on the machine. docs/performance.md explains
-// them. Start with main.go, and for the seven commands with commands.go.
-// The times of failovers with many hosts are measured by jepsen/chaos.
+// The tests of this package print further figures, and jepsen/chaos measures failovers with many
+// hosts. No figure has a bound, because they depend on the machine. bench/README.md lists every
+// benchmark with its command and method, and docs/performance.md reports the main results.
 //
-// The tests of this package print further figures:
-//
-//	go test -exec "$PWD/scripts/frameworks" ./bench -run TheLoop -bench.loop 5 -v
-//	go test ./bench -run BusyHost -bench.host 60s -v
-//	go test ./bench -run StartOfRc -bench.rc 50 -v
-//	go test ./bench -run Results -bench.results 3 -v -timeout 0
-//	go test ./bench -run RequestsForAService -bench.service 5 -v
-//	go test ./bench -run WaitsInTheQueue -bench.queue 4 -v
-//
-// The last one runs only the lease table, in virtual time, and compares the waits of jobs with EASY backfilling. It
-// prints the same on every machine.
+// Start with main.go, and for the subcommands with commands.go.
 package main

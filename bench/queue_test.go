@@ -161,7 +161,7 @@ func (o outcome) largeAgainst(base outcome) float64 {
 	return max(o.wait(wholeHost, 95)/base.wait(wholeHost, 95), o.wait(severalHosts, 95)/base.wait(severalHosts, 95))
 }
 
-// String returns the cells of a row in docs/performance.md.
+// String returns the cells of a row in bench/README.md.
 func (o outcome) String() string {
 	cells := make([]string, len(o.hours))
 	for g := range group(len(cells)) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Pages returns the pages at the top of the project, the README.md of deploy and of examples, and the pages of
+// Pages returns the pages at the top of the project, the README.md of bench, deploy and examples, and the pages of
 // docs by their path below root, the directory of the project.
 func Pages(root string) (map[string]string, error) {
 	pages := map[string]string{}
@@ -18,7 +18,7 @@ func Pages(root string) (map[string]string, error) {
 		pages[filepath.ToSlash(path)] = string(text)
 		return err
 	}
-	for _, path := range []string{"README.md", "DESIGN.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md", "examples/README.md"} {
+	for _, path := range []string{"README.md", "DESIGN.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md", "deploy/README.md", "examples/README.md"} {
 		if err := add(path); err != nil {
 			return nil, err
 		}

@@ -36,7 +36,7 @@ type volumeLab struct {
 }
 
 // TestVolumesAtRealSize trains, interrupts, resumes, sweeps and serves a large project on machines
-// set up by rcd init. It is also the volume benchmark in docs/performance.md.
+// set up by rcd init. It is also the volume benchmark in bench/README.md.
 func TestVolumesAtRealSize(t *testing.T) {
 	if *volumeScale == 0 {
 		t.Skip("it needs 25 GB of disk space; run it with -install.volumes=100")
