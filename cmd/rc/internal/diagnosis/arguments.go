@@ -25,7 +25,7 @@ type argumentPatterns struct {
 	output, secret *regexp.Regexp // match the name of an option, in lowercase
 	otherCause     *regexp.Regexp // an error that missing data does not explain
 	fileName       *regexp.Regexp
-	trained        *regexp.Regexp // a loss that was computed from data
+	trained        *regexp.Regexp // a logged nonzero loss, which shows that the job found its data
 }
 
 var argumentTexts = sync.OnceValue(func() argumentPatterns {
@@ -47,7 +47,7 @@ var argumentTexts = sync.OnceValue(func() argumentPatterns {
 
 // argument is a word of a job's command or environment that may be a path.
 type argument struct {
-	option string // the flag, key or variable that it is the value of, in lowercase; or ""
+	option string // the flag, key or environment variable whose value is word, in lowercase; or ""
 	word   string
 	dir    string // where an earlier cd has changed to, or ""
 }
@@ -93,8 +93,9 @@ func argumentsOf(j *wire.Job) (all []argument) {
 	return all
 }
 
-// path returns the argument as a path from the job's working directory, up to the first wildcard. It
-// returns "" if the path cannot lead out of that directory.
+// path returns the argument as a path, cut off at the directory before the first wildcard or
+// variable. A relative result starts at the job's working directory. It returns "" for a relative
+// path that stays inside that directory.
 func (a argument) path() string {
 	word := a.word
 	for _, variable := range []string{"$HOME/", "${HOME}/"} {
@@ -121,7 +122,8 @@ func (q *inquiry) outsideArgument() Diagnosis {
 	if !programFailed || j.Bundle == nil || q.Root == "" || job.OutsideFiles(j.Cwd) {
 		return Diagnosis{}
 	}
-	if q.Array != nil && q.Array.Succeeded > 0 { // those members have found their data
+	// If other array members succeeded, the data is not missing.
+	if q.Array != nil && q.Array.Succeeded > 0 {
 		return Diagnosis{}
 	}
 	texts, searched := argumentTexts(), 0
@@ -144,8 +146,8 @@ func (q *inquiry) outsideArgument() Diagnosis {
 	return Diagnosis{}
 }
 
-// isScratch reports whether an absolute path is in a temporary directory that is unrelated to the
-// project. The host has its own.
+// isScratch reports whether p is under /tmp, in a directory that contains neither the project nor
+// the user's home. Such a path is scratch space rather than input, and the host has its own /tmp.
 func (q *inquiry) isScratch(p outsidePath) bool {
 	rest, isTemporary := strings.CutPrefix(p.word, "/tmp/")
 	top, _, _ := strings.Cut(rest, "/")
@@ -159,7 +161,7 @@ func (q *inquiry) hostSees(p outsidePath) bool {
 	return q.OnThisMachine && q.Job.Image == "" && samePath && accessible
 }
 
-// mayLack reports whether the lack of a path can explain the job's error.
+// mayLack reports whether the job's error could be caused by p being absent on the host.
 func (q *inquiry) mayLack(p outsidePath) bool {
 	texts := argumentTexts()
 	if slices.ContainsFunc(q.errors, texts.otherCause.MatchString) || slices.ContainsFunc(q.errors, patterns().crash.MatchString) {
@@ -184,7 +186,8 @@ func (q *inquiry) namesOnlyOtherFiles(line string, p outsidePath) bool {
 	})
 }
 
-// flagFor returns the flag that the job lacks to find a volume at p, or "".
+// flagFor returns the rc run flag that the job would also need in order to find a volume mounted at
+// p, or "" if it needs none.
 func (q *inquiry) flagFor(p outsidePath) string {
 	mirrorsHome := q.Job.Mirror != nil && q.Job.Mirror.Home != ""
 	switch {

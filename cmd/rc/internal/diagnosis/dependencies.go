@@ -21,7 +21,8 @@ import (
 
 var (
 	pylockName = regexp.MustCompile(`[\w./-]*pylock\.(?:[\w-]+\.)?toml`)
-	// listName matches a file of requirements in a setup, or one that such a file includes.
+	// listName captures the name of a requirements file after an option such as -r, either in a
+	// setup or in another requirements file.
 	listName = regexp.MustCompile(`(?m)(?:^|\s)(?:-[rcf]|--requirement|--constraint|--file)[ =]*['"]?([\w./-]+\.(?:txt|in|ya?ml))`)
 	// absolutePath matches the path in a line such as "six @ file:///work" or "-e /home/ann/lib".
 	absolutePath = regexp.MustCompile(`^[\s-]*(?:(?:e|editable)[ =]+)?(?:[\w.\[\], -]+@\s*)?(?:file://)?(/[^\s#;\[]+)`)
@@ -44,8 +45,8 @@ type optionalPart struct {
 	requirements []string
 }
 
-// optionalParts returns the parts of pyproject.toml: groups before extras, and dev last, because it
-// often repeats the others.
+// optionalParts returns the dependency groups and extras in pyproject.toml, in the order in which
+// to suggest them: groups before extras, and dev last, because it often repeats the others.
 func (a packageAdvisor) optionalParts() (parts []optionalPart) {
 	var file struct {
 		Groups  map[string][]any `toml:"dependency-groups"`
@@ -115,7 +116,7 @@ func (a packageAdvisor) optionalAdvice(module string) string {
 	return fmt.Sprintf("it is in the %s %q, which the setup does not install, so %s", kind, part.name, a.installPart(part))
 }
 
-// selects reports whether the setup asks for a part.
+// selects reports whether the setup already installs an extra or a dependency group.
 func (a packageAdvisor) selects(part optionalPart) bool {
 	commands := a.commands
 	if !a.isLocked(part) { // uv silently ignores a part that the lock file does not list
@@ -129,7 +130,7 @@ func (a packageAdvisor) selects(part optionalPart) bool {
 	return regexp.MustCompile(pattern).MatchString(commands)
 }
 
-// isLocked reports whether the setup installs a pylock.toml in which a part can be selected.
+// isLocked reports whether the setup installs from a pylock.toml that lists the extra or group.
 func (a packageAdvisor) isLocked(part optionalPart) bool {
 	var lock struct {
 		Extras []string
@@ -183,7 +184,7 @@ func (a packageAdvisor) requirementLines() (lines []requirementLine) {
 	var files []string
 	addFiles := func(dir, text string) {
 		for _, m := range listName.FindAllStringSubmatch(text, -1) {
-			const enough = 20 // a symlink can make the includes endless
+			const enough = 20 // symlink loops could include files forever
 			if file := path.Join(dir, m[1]); !slices.Contains(files, file) && len(files) < enough {
 				files = append(files, file)
 			}

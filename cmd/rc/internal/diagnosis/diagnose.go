@@ -61,7 +61,8 @@ func (u Unknown) isEmpty() bool {
 // Cause is a reason for a failure that rc has advice for.
 type Cause string
 
-// The causes. Each comment names the fields of Diagnosis that go with the cause.
+// The causes that Diagnose can return. The comment after each one lists the Diagnosis fields that
+// are set for it.
 const (
 	NoCause         Cause = ""
 	UnsuitableGPU   Cause = "unsuitable GPU"
@@ -82,7 +83,7 @@ const (
 type Diagnosis struct {
 	Cause      Cause
 	Advice     string // the complete hint
-	Path       string // as the user knows it
+	Path       string // the path to show in the hint
 	Volume     model.Volume
 	MountPoint string // for a new volume, in the notation of model.Volume.Path
 	Source     string // the local directory for that volume

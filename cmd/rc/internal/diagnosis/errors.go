@@ -39,7 +39,8 @@ func fatalErrors(j *wire.Job, log string) []string {
 		return failures
 	}
 	entries := parseEntries(lines)
-	// Only an abort follows a message. Other signals give the program no chance to report anything.
+	// A program may print an error before it aborts. Any other signal kills it without warning, so
+	// an error in its logs is not the cause.
 	interrupted := j.Code == model.EndSignaled.String() && j.Signal != "SIGABRT"
 	for i, e := range slices.Backward(entries) {
 		if e.trace == nil {
@@ -88,8 +89,8 @@ func rankErrors(entries []entry) (lines []string) {
 	return lines
 }
 
-// pytestFailures returns the errors of the failed tests, if the logs end with a report of pytest.
-// The report also contains the tests' captured output, whose errors they have survived.
+// pytestFailures returns the errors of the failed tests, if the logs end with a pytest report. It
+// ignores the captured output in the report, because errors logged there did not fail the tests.
 func pytestFailures(lines []string) (failures []string, found bool) {
 	at := lastIndex(lines, patterns().pytestSummary.MatchString)
 	if at < 0 || slices.ContainsFunc(parseEntries(lines[at+1:]), entry.showsActivity) {

@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// causeOf diagnoses a job that can have each kind of hint.
+// causeOf returns the cause that Diagnose finds in log. The job has a GPU, volumes and local files,
+// so that the log alone determines the cause. change, if not nil, modifies the job first.
 func causeOf(log string, change func(*wire.Job)) Cause {
 	f := failed("python train.py", log)
 	f.Job.Cards, f.Job.VolumeSubdir = []wire.Card{{MemoryGiB: 24}}, "a-2/j-3"
@@ -133,7 +134,7 @@ func TestAFatalErrorGetsItsHintDespiteTrailingOutput(t *testing.T) {
 	}
 }
 
-// The files are the output of the real programs, with other paths and host names.
+// The files in testdata are real output of these programs, with paths and host names replaced.
 func TestTheLogsOfRealProgramsGetTheirHints(t *testing.T) {
 	for name, want := range map[string]Cause{
 		"accelerate": Packages, "dataloader": IgnoredPath, "hydra": IgnoredPath, "lightning": IgnoredPath, "typer": IgnoredPath,

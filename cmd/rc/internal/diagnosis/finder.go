@@ -24,7 +24,8 @@ import (
 // This file collects the facts for Diagnose.
 
 const (
-	// timeout limits the requests for the facts about a job, and those for its hint.
+	// timeout limits the requests that collect the facts about a job. It applies again to the
+	// requests that are needed to write the hint.
 	timeout = 3 * time.Second
 	// tailLines is how many trailing log lines are read. Each rank of torchrun prints a traceback
 	// after the first error.
@@ -42,8 +43,9 @@ type Finder struct {
 	HasDefaults func(dir string) bool
 }
 
-// FailureHint returns a line with the next step after jobs have ended, or "". It describes the first
-// job that needs another GPU, or else the first that has a hint.
+// FailureHint returns a line that suggests what to do about jobs that have ended, or "". It
+// examines at most searchedJobs jobs. It describes the first one that needs a different GPU, or
+// else the first one for which there is any hint.
 func (c Finder) FailureHint(ctx context.Context, jobs ...*wire.Job) string {
 	var all []*report
 	for _, j := range jobs[:min(len(jobs), searchedJobs)] {
@@ -111,7 +113,7 @@ func (t *tail) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// readMembers is read for the first failed members of an array.
+// readMembers returns reports for the first few failed members of an array; see read.
 func (c Finder) readMembers(ctx context.Context, a *wire.Array) (members []*report) {
 	if a.Failed == 0 {
 		return nil
@@ -147,7 +149,8 @@ func (c Finder) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
 	if at < 0 {
 		return nil
 	}
-	rank, err := c.Client.Job(ctx, view.Ranks[at].ID) // the list has no cards
+	// Fetch the rank again, because the entries of view.Ranks lack the GPU details in Cards.
+	rank, err := c.Client.Job(ctx, view.Ranks[at].ID)
 	if err != nil {
 		return nil
 	}
@@ -166,7 +169,7 @@ func (c Finder) hint(ctx context.Context, r *report) string {
 	}
 	place := job.PlaceOf(r.job)
 	f.Root, f.Home = place.Dir, job.HomeFor(place.Dir)
-	f.Here, _ = os.Getwd() // on error, no path is below it
+	f.Here, _ = os.Getwd() // after an error, no path counts as being below Here
 	f.HasDefaults = c.HasDefaults != nil && c.HasDefaults(f.Here)
 	f.OnThisMachine = job.IsThisMachine(wire.Host{Name: f.Job.Host()})
 	if FailedWithoutFiles(f.Job) || f.OnThisMachine { // saves a request if no rule depends on it

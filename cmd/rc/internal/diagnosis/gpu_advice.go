@@ -79,7 +79,8 @@ func (c Finder) AdviseCard(ctx context.Context, j *wire.Job) *CardAdvice {
 	return c.cardAdvice(ctx, c.read(ctx, j))
 }
 
-// cardError returns the GPU error that caused the failure, which depends on no local facts.
+// cardError returns the GPU error that caused the failure. One call of Diagnose is enough, because
+// GPU errors do not depend on facts about local files.
 func (r *report) cardError() cardError {
 	d, _ := Diagnose(r.facts)
 	return d.gpu

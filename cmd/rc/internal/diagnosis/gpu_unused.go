@@ -11,16 +11,18 @@ import (
 
 // A program whose PyTorch is too new for the driver often continues on the CPU, and succeeds.
 
-// unusedAfter is longer than programs need to import their framework.
+// unusedAfter is how long a job must have run before an idle GPU counts as unused. It is longer
+// than programs need to import their framework.
 const unusedAfter = 30 * time.Second
 
-// UnusedGPUHint returns a line for a job that has ended without ever having memory on its NVIDIA GPU, or "".
+// UnusedGPUHint returns a hint for a finished job that never used its NVIDIA GPU or allocated
+// memory on it. For other jobs, it returns "".
 func UnusedGPUHint(j *wire.Job) string {
 	if j.Kind != model.KindJob.String() || j.StartedAt == nil || j.FinishedAt == nil || j.SetupFailed {
 		return ""
 	}
 	if j.Setup != "" && j.State != model.JobSucceeded.String() {
-		return "" // its time may be that of the build
+		return "" // the job may have spent its time building the environment
 	}
 	idle := j.Used != nil && j.Used.MeanGPUPercent != nil && *j.Used.MeanGPUPercent == 0
 	if !idle || j.Used.PeakGPUBytes > 0 || job.CUDAOf(j) == "" || j.FinishedAt.Sub(*j.StartedAt) < unusedAfter {

@@ -29,7 +29,8 @@ func (q *inquiry) ignoredPath() Diagnosis {
 			if environment == "" {
 				return Diagnosis{Cause: IgnoredPath, Path: name}
 			}
-			if q.Job.Setup == "" || path.Base(environment) != ".venv" { // otherwise, the job has its own
+			// A job with a setup has its own .venv, so it does not miss the local one.
+			if q.Job.Setup == "" || path.Base(environment) != ".venv" {
 				return Diagnosis{Cause: LocalEnvironment, Path: environment}
 			}
 		}
@@ -40,7 +41,9 @@ func (q *inquiry) ignoredPath() Diagnosis {
 // emptyWords are the lowercase phrases with which data loaders report a directory without data.
 var emptyWords = []string{"filenotfounderror", "couldn't find", "could not find", "found no ", "found 0 ", "no files", "no images", "is empty", "any data files"}
 
-// searchedDir returns the directory in a word such as data/*.jpg, or at the end of a sentence.
+// searchedDir returns the directory that a word from an error message refers to. For a pattern such
+// as data/*.jpg, that is the directory before the wildcard. Otherwise, it is the word without
+// trailing punctuation.
 func searchedDir(word string) string {
 	if before, _, isPattern := strings.Cut(word, "*"); isPattern {
 		return path.Dir(before)

@@ -64,8 +64,8 @@ func (a packageAdvisor) undeclared() (names []string) {
 	return names
 }
 
-// keyStep returns the step that turns on local-packages, or "" if that would change nothing or the
-// user has turned it off.
+// keyStep returns the advice to turn on the local-packages option. It returns "" if the option
+// would change nothing, or if the user has turned it off.
 func (a packageAdvisor) keyStep() string {
 	isDecided := a.local.GotLocalPackages || a.local.DeclinedLocalPackages
 	if plan := a.plan(); plan.Environment == "" || plan.CompareOnly != "" || isDecided {
@@ -171,7 +171,9 @@ func (a packageAdvisor) forDirectory(module string) string {
 				return textfmt.Steps("It is part of your project", capitalized(a.installDirectory(dir)))
 			}
 		}
-		if importDir == "" && path.Ext(name) != ".py" { // a file such as tools/wandb.py often wraps the package
+		// Skip single files: one such as tools/wandb.py often wraps the missing package instead of
+		// providing it.
+		if importDir == "" && path.Ext(name) != ".py" {
 			importDir = name
 		}
 	}
@@ -213,8 +215,8 @@ func (a packageAdvisor) forChangedPackage(output string) string {
 	return ""
 }
 
-// forOtherVersion suggests local-packages if that may give the job another version of a module.
-// Otherwise it returns "".
+// forOtherVersion suggests the local-packages option if the job's version of a module may differ
+// from the local one, and the option would fix that. Otherwise it returns "".
 func (a packageAdvisor) forOtherVersion(module string) string {
 	p, found := a.provider(module)
 	if !found || a.keyStep() == "" || a.leftOut(p.Name) != "" || p.Pinned {

@@ -71,7 +71,8 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 		{output: removed + "AttributeError: 'Net' object has no attribute 'fc'"},
 		{output: "AttributeError: module 'numpy' has no attribute 'float'", got: true},
 		{output: "AttributeError: module 'numpy' has no attribute 'float'", compareOnly: true},
-		{output: "AttributeError: module 'six' has no attribute 'x'"}, // the pin would win
+		// The setup pins six, which would override the local version.
+		{output: "AttributeError: module 'six' has no attribute 'x'"},
 		{output: "AttributeError: module 'os' has no attribute 'x'"},
 	} {
 		m, f := withEnvironment(), failed("python t.py", c.output)

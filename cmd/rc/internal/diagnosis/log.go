@@ -17,7 +17,8 @@ func plainLines(log string) (lines []string) {
 		line = strings.TrimRight(line, " \r\n")
 		line = line[strings.LastIndexByte(line, '\r')+1:]
 		line = patterns().escape.ReplaceAllString(line[:min(len(line), lineBytes)], "")
-		line = strings.ReplaceAll(line, "\x00", "") // so that a hint that quotes it has no textfmt.Step
+		// Remove NULs, so that a log line quoted in a hint cannot forge a textfmt.Step marker.
+		line = strings.ReplaceAll(line, "\x00", "")
 		lines = append(lines, strings.TrimRight(line, " "))
 	}
 	return lines
@@ -49,10 +50,11 @@ func (e entry) showsActivity() bool {
 
 // traceback describes the frames above an exception.
 type traceback struct {
-	// rank is the prefix that torch.distributed adds to uncaught exceptions only, or "".
+	// rank is the prefix of the traceback's lines, such as "[rank0]: ", or "". torch.distributed
+	// adds it only to uncaught exceptions.
 	rank string
-	// fromTop means that the traceback begins at the program's entry point. That of a caught exception
-	// begins at the function that caught it.
+	// fromTop means that the traceback begins at the program's entry point. The traceback of a
+	// caught exception begins at the function that caught it instead.
 	fromTop bool
 	ignored bool   // Python reported the exception during cleanup, and went on
 	link    string // the line that connects it to the previous traceback, or ""
@@ -79,8 +81,9 @@ func (t *traceback) addFrameLine(line string) {
 	}
 }
 
-// restates reports whether an exception only restates the previous one. A handler that fails for
-// another reason, such as in a fallback, has survived the previous exception.
+// restates reports whether t's exception merely wraps the previous one, so that both describe the
+// same failure. If an exception handler fails for another reason, such as in a fallback, the
+// previous exception is not what ended the program.
 func (t *traceback) restates(previous *traceback) bool {
 	reraised := t.link == contextLink && t.raises && t.last == previous.first
 	return t.link == causeLink || reraised
@@ -140,8 +143,9 @@ func (p *parser) add(rank, line string) {
 func (p *parser) beginTraceback(rank, line string) {
 	t := p.next
 	t.rank = rank
-	t.fromTop = strings.HasPrefix(line, "╭")                   // rich hides the outer frames
-	if strings.HasPrefix(line, "Original") && p.trace != nil { // a DataLoader worker's, inside the main process's message
+	t.fromTop = strings.HasPrefix(line, "╭") // rich hides the outer frames
+	// PyTorch embeds a DataLoader worker's traceback in the main process's error message.
+	if strings.HasPrefix(line, "Original") && p.trace != nil {
 		t.fromTop = p.trace.fromTop
 	}
 	p.trace, p.next = &t, traceback{}

@@ -17,7 +17,7 @@ import (
 var (
 	// systemDirs are the top-level directories whose contents belong to a machine, not to a project.
 	systemDirs = strings.Fields("bin boot dev etc lib lib64 nix opt private proc run sbin snap sys usr var Applications Library System Windows")
-	// collections contain the files of many users or disks.
+	// collections are directories that contain the files of many users or disks.
 	collections = strings.Fields("/ /home /media /mnt /root /tmp /Users /Volumes")
 	// personalDirs are the directories of a home that contain all sorts of private files.
 	personalDirs = strings.Fields("Desktop Documents Downloads Dropbox Library OneDrive Pictures")
@@ -44,7 +44,8 @@ func isBelow(name, dir string) bool {
 	return err == nil && filepath.IsLocal(relative)
 }
 
-// localPath returns the local path for a word of a job, whose relative paths begin at base.
+// localPath converts a path from a job's command or logs to a path on this machine. A relative path
+// is resolved against base.
 func (q *inquiry) localPath(base, word string) string {
 	if rest, found := strings.CutPrefix(word+"/", "~/"); found && q.Home != "" {
 		return filepath.Join(q.Home, rest)
@@ -52,7 +53,7 @@ func (q *inquiry) localPath(base, word string) string {
 	if !path.IsAbs(word) {
 		return filepath.Join(base, word)
 	}
-	owner := q.Root // of the Windows drive
+	owner := q.Root // supplies the drive letter on Windows
 	if q.Home != "" && strings.HasPrefix(word+"/", model.HostPath(q.Home)+"/") {
 		owner = q.Home
 	}
@@ -154,8 +155,8 @@ func (q *inquiry) isSystem(name string) bool {
 	return slices.Contains(systemDirs, top) && !isBeside && !isBelow(name, q.Home)
 }
 
-// isPrivate reports whether a path or its target is hidden or may contain credentials. The
-// directories that it shares with the project do not count.
+// isPrivate reports whether a path or its symlink target is hidden or may contain credentials.
+// Parent directories that the path has in common with the project are not checked.
 func (q *inquiry) isPrivate(name string) bool {
 	file := q.file(name)
 	return file.Credential || slices.ContainsFunc([]string{name, cmp.Or(file.Target, name)}, func(name string) bool {
@@ -175,7 +176,9 @@ func (q *inquiry) notCreated(p outsidePath) Diagnosis {
 	case !isBeside:
 	case q.Job.Mirror.Home == "" && isBelow(p.local, q.Home):
 		return Diagnosis{Cause: ReadOnlyHome, Path: p.word}
-	case path.Ext(p.mountPoint) == "": // probably a directory, and not a hidden one
+	// Without an extension, the path is probably a directory. This also excludes hidden names,
+	// which path.Ext treats as an extension.
+	case path.Ext(p.mountPoint) == "":
 		return Diagnosis{Cause: ReadOnlyParent, Path: p.word, MountPoint: p.mountPoint}
 	}
 	return Diagnosis{}

@@ -19,7 +19,8 @@ import (
 
 // This file tells users where to declare the Python packages that their jobs lack.
 
-// packages finds a missing module, a failed setup, or an installation that does not last.
+// packages diagnoses a missing module or a failed setup. It also covers a successful job whose
+// command installed a package, because that installation does not carry over to later jobs.
 func (q *inquiry) packages() Diagnosis {
 	j := q.Job
 	if j.Setup == "" && (j.Mirror == nil || j.Hold != "") {
@@ -122,7 +123,8 @@ func (a packageAdvisor) declare(args string) string {
 func (a packageAdvisor) unusedList() string {
 	readsList := regexp.MustCompile(`requirements|pylock|sync|poetry|pixi|env create`).MatchString(a.commands)
 	switch {
-	case !readsList && a.has("pylock.toml") && strings.HasPrefix(a.installer(), "uv "): // few hosts have a pip that reads it
+	// Suggest pylock.toml only with uv, because few hosts have a pip that can read it.
+	case !readsList && a.has("pylock.toml") && strings.HasPrefix(a.installer(), "uv "):
 		return "pylock.toml"
 	case !readsList && a.has("requirements.txt"):
 		return "requirements.txt"
@@ -267,7 +269,8 @@ func (a packageAdvisor) spaceAdvice(output string) string {
 }
 
 func (a packageAdvisor) afterFailedSetup(output, module string) string {
-	if advice := a.spaceAdvice(output); advice != "" { // it also causes the errors below
+	// Check this first, because a full disk can also cause the errors below.
+	if advice := a.spaceAdvice(output); advice != "" {
 		return advice
 	}
 	if advice := a.localPathAdvice(output); advice != "" {

@@ -58,8 +58,9 @@ func (q *inquiry) notSynced() Diagnosis {
 
 const initStep = "run rc init, then rerun your command"
 
-// needsInit reports whether rc init is the way to send the project. It would also install the
-// project's packages, which a job's image already has.
+// needsInit reports whether to suggest rc init for uploading the project. It is false for a
+// container job in a project that declares packages, because rc init would also install those
+// packages, which the image already has.
 func (q *inquiry) needsInit() bool {
 	hasOwnPackages := q.Job.Image != "" && q.declaresPackages()
 	return !q.HasDefaults && !hasOwnPackages
@@ -86,7 +87,8 @@ func (q *inquiry) syncAdvice(file localFile) string {
 		return text + "; use " + flags + " and a relative path"
 	case j.Service != "":
 		return text + "; set the service with " + flags
-	case j.Hold != "", j.Stdio != "", len(j.Secrets) > 0: // rc again would need more than the ID
+	// These jobs cannot be repeated with rc again and their ID alone.
+	case j.Hold != "", j.Stdio != "", len(j.Secrets) > 0:
 		return text + "; use rc run with " + flags
 	case array != nil:
 		return text + ". " + textfmt.Step + "Send this directory: rc again --failed " + array.ID + " " + flags

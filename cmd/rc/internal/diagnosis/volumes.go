@@ -28,9 +28,9 @@ func (q *inquiry) readOnlyVolume() Diagnosis {
 	return Diagnosis{}
 }
 
-// emptyOutputs finds an array member that looked for earlier outputs in its empty subdirectory of
-// an output volume. Libraries have many words for that, so any error counts if the file exists in
-// the local project.
+// emptyOutputs diagnoses an array member that looked for earlier outputs in an output volume, where
+// each member sees only its own, initially empty subdirectory. Libraries report a missing file in
+// many ways, so any error counts if it names a file that exists in the local project.
 func (q *inquiry) emptyOutputs() Diagnosis {
 	if q.Job.VolumeSubdir == "" {
 		return Diagnosis{}
