@@ -220,7 +220,8 @@ func (l *arrayLogs) print(ctx context.Context, id, label string, o client.LogsOp
 	l.lines.Lock()
 	defer l.lines.Unlock()
 	l.missing = true
-	if !errors.Is(err, client.ErrOutputMissing) { // the output has a line for that
+	// For ErrOutputMissing, the printed logs already contain a line that reports the gap.
+	if !errors.Is(err, client.ErrOutputMissing) {
 		l.emit(Warning{Text: fmt.Sprintf("could not read the logs of job %s: %s", id, failure.Text(err))})
 	}
 }

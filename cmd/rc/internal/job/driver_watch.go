@@ -19,8 +19,9 @@ const oldDriverText = "The NVIDIA driver on your system is too old"
 // WarnedOfDriver reports whether the tracker has told the user that the job cannot use its GPU.
 func (r *Tracker) WarnedOfDriver() bool { return r.oldDriver.Load() }
 
-// NewerDriverTerm returns the selector term for the major CUDA version after that of a GPU, because a
-// driver runs all programs of its own major version.
+// NewerDriverTerm returns a selector term that requires a newer major CUDA version than card's
+// driver supports, such as "cuda>=13". A newer minor version would not help, because a driver
+// already runs all programs built for its major version.
 func NewerDriverTerm(card wire.Card) string {
 	text, _, _ := strings.Cut(card.CUDA, ".")
 	major, _ := strconv.Atoi(text)

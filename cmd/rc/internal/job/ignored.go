@@ -43,8 +43,9 @@ func (r *Tracker) warnOfIgnoredPaths(tree *worktree.Tree, o client.SubmitOptions
 	}
 }
 
-// nameEnvironments says once which Python environments are left out although no rule ignores them.
-// It warns every job that refers to one, unless the job's setup provides it.
+// nameEnvironments reports the local Python environments that are excluded from the upload although
+// no ignore rule matches them. Normally, each is reported only once. A job that refers to such an
+// environment gets a warning every time, unless its setup provides a replacement.
 func (r *Tracker) nameEnvironments(tree *worktree.Tree, mentioned []string, o client.SubmitOptions) {
 	for _, dir := range tree.Environments[:min(len(tree.Environments), maxIgnoredWarnings)] {
 		isUsed := slices.ContainsFunc(mentioned, func(name string) bool { return bundle.Within(name, dir) && mirror.IsLeft(tree, name) })

@@ -222,7 +222,9 @@ func (c Cluster) DescribeDevice(ctx context.Context, id string) (*wire.Describe,
 	return c.Client.Describe(ctx, id)
 }
 
-// SubmittedAs returns the originally submitted job for the ID of a job, a rank or a protected hold.
+// SubmittedAs returns the job that the user originally submitted. For a rank of a multi-node job,
+// that is rank 0. For a hold that keeps the devices of a failed job, it is the failed job, if that
+// is still in the history.
 func (c Cluster) SubmittedAs(ctx context.Context, id string) (*wire.Job, error) {
 	view, err := c.Client.JobView(ctx, id)
 	switch {

@@ -34,7 +34,8 @@ type origin struct {
 	At time.Time `json:"at,omitzero"`
 	// Mirror: Sync was sent with --mirror. An older cluster does not record that.
 	Mirror bool `json:"mirror,omitempty"`
-	// LocalPackages is set if the job had --local-packages, and GotPackages if its files include a list.
+	// LocalPackages is set if the job was submitted with --local-packages. GotPackages is set if
+	// its uploaded files actually include a package list.
 	LocalPackages bool `json:"local_packages,omitempty"`
 	GotPackages   bool `json:"got_packages,omitempty"`
 	// DeclinedPackages is set if the user turned local packages off explicitly.
@@ -130,7 +131,8 @@ func readOrigin(path string) (o origin) {
 	return o
 }
 
-// renamedTo returns the new path of Sync if it was renamed and contains the user's directory, or "".
+// renamedTo returns the new path of the Sync directory if it has been renamed, or else "". It
+// searches only the current directory and its parents.
 func (o origin) renamedTo() string {
 	if o.Checkout == "" {
 		return ""
@@ -208,7 +210,8 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	}
 	if r.Files != "" {
 		r.origin.Sync = realpath.Of(r.Files)
-		defaults, _, _ := r.projectVolumes() // the job may have ignored an invalid file
+		// Ignore errors, because the job may not have used .rc.yaml at all.
+		defaults, _, _ := r.projectVolumes()
 		r.origin.Volumes = volumeentry.Texts(defaults)
 	}
 	if r.origin.Sync != "" {

@@ -31,8 +31,9 @@ func (l *oneConnection) Accept() (conn net.Conn, err error) {
 func (*oneConnection) Close() error   { return nil }
 func (*oneConnection) Addr() net.Addr { return &net.TCPAddr{} }
 
-// overloadedFor returns a tracker in virtual time. Its controller rejects all
-// requests for some time, and then responds with job. It never rejects the read of a hold with HeldAfter.
+// overloadedFor returns a tracker for tests in virtual time. For the duration lasts, its controller
+// rejects requests as overloaded, and afterwards it responds with job. Submissions and /v1/whoami
+// are never rejected. Neither is reading job itself if it is a hold with HeldAfter set.
 func overloadedFor(t *testing.T, lasts time.Duration, follows bool, job wire.Job) *Tracker {
 	t.Helper()
 	recovers := time.Now().Add(lasts)

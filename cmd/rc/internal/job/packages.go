@@ -97,8 +97,9 @@ func projectDir(top, workDir string) string {
 	return top
 }
 
-// packagesOfThisJob returns the list in dir if rc runs inside a job, which passes it on to the jobs
-// that it submits. Otherwise, or without a valid list, it returns nil.
+// packagesOfThisJob returns the package list in dir if rc is running inside a job, so that the job
+// passes its list on to the jobs that it submits. It returns nil outside a job, or if there is no
+// valid list.
 func packagesOfThisJob(dir string) packagelist.List {
 	if os.Getenv("RC_JOB_ID") == "" {
 		return nil
@@ -154,8 +155,8 @@ func (c Cluster) UsedLocalPackages(ctx context.Context, j *wire.Job) bool {
 	return err == nil
 }
 
-// inheritPackages decides whether a repeated job rereads the local environment. It does so if it
-// uploads the project again; otherwise the list is among the earlier job's files.
+// inheritPackages decides whether a repeated job rereads the local environment. It does if the
+// project is uploaded again. Otherwise, the job reuses the package list in the earlier job's files.
 func (r *Tracker) inheritPackages(a *Again, earlier *wire.Job) error {
 	setup := *cmp.Or(a.Changes.Setup, &earlier.Setup)
 	a.selector, a.noGPU = cmp.Or(a.Changes.Selector, earlier.Selector), earlier.NoGPU

@@ -27,8 +27,8 @@ const (
 	stepColumns = 76
 )
 
-// PackageNote is a message about local packages that is printed once for each Topic. Unlike with a
-// Tip, a warning is repeated in every JSON result.
+// PackageNote is a message about local packages. Like a Tip, it is printed only once for each
+// Topic. However, if its Event is a Warning, it is also included in every JSON result.
 type PackageNote struct {
 	Event
 	Topic []string
@@ -134,7 +134,7 @@ func (r *Tracker) checkOldHosts(o client.SubmitOptions) (finish func(submitted b
 	var devices []string
 	var request sync.WaitGroup
 	request.Go(func() {
-		// Without an answer there is no warning, which is no reason to fail the submission.
+		// A failed request only suppresses the warning. It must not fail the submission.
 		e, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: strings.TrimPrefix(o.Selector+","+tooOld, ","), NoGPU: o.NoGPU, Submitter: r.Submitter})
 		if err == nil {
 			devices = e.Matching

@@ -125,7 +125,8 @@ func PushLogLine(name string, size int64) string {
 	return fmt.Sprintf("%q %d\n", path.Base(name), size)
 }
 
-// RecordPushed remembers the sizes of pushed files by path, so that rc cp protects later edits.
+// RecordPushed records the paths and sizes of files that were copied into a job. rc cp uses the
+// record to recognize those versions, so that it does not copy them back over later local edits.
 func RecordPushed(j *wire.Job, sizes map[string]int64) error {
 	if pushLog(j) == "" || len(sizes) == 0 {
 		return nil

@@ -152,7 +152,8 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 	return nil
 }
 
-// warnOfLowDisk tells the user if their data fills a disk.
+// warnOfLowDisk prints the cluster's warning, if any, that the user's data is filling a disk. job
+// is nil for an array.
 func (r *Tracker) warnOfLowDisk(job *wire.Job) {
 	var text string
 	if job != nil {

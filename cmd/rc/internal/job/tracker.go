@@ -75,7 +75,8 @@ func (c Cluster) emit(e Event) {
 	}
 }
 
-// warnOfSkippedCheck reports a question that an overload has left open, and the command that answers it.
+// warnOfSkippedCheck warns that rc skipped a check because the cluster is overloaded. whether
+// completes the phrase "could not check whether", and command lets the user check for themselves.
 func (c Cluster) warnOfSkippedCheck(whether, command string) {
 	c.emit(Warning{Text: "the cluster is overloaded, so rc could not check whether " + whether + ". " + textfmt.Step + "Check: " + command})
 }
@@ -94,14 +95,14 @@ type Tracker struct {
 	// After and AfterAny are the IDs of the jobs and arrays that the job waits for.
 	After, AfterAny []string
 	Stdio           string              // as in wire.Job
-	Screen          model.Screen        // of rc, if an interactive job is to get its keys
+	Screen          model.Screen        // rc's terminal, if an interactive job receives keyboard input
 	Files           string              // directory of --sync, or ""
 	Mirror          bool                // Files are sent as with --mirror
 	MirrorHome      bool                // applies only with Mirror
 	LocalPackages   bool                // the job gets the packages of the local environment of Files; see SetupForPackages
 	Volumes         model.Volumes       // mounted into Files; Submit locates and expands them
-	VolumeSources   volumeentry.Sources // of Volumes
-	Here            string              // the current directory in Files, if the relative paths of the user begin there; or ""
+	VolumeSources   volumeentry.Sources // where each of Volumes was specified
+	Here            string              // current directory within Files, if the user's relative paths start there; or ""
 	Exec            bool                // the job ends with its client
 	Session         time.Duration       // how long the job continues without contact with rc; 0: it does not depend on rc
 	Watching        bool                // another client has submitted the job, so an interruption never stops it
@@ -126,10 +127,10 @@ type Tracker struct {
 	Stopping atomic.Bool
 
 	bundle          *wire.Bundle       // Files, after they have been stored
-	outgoing        *mirror.Outgoing   // of Files, with Mirror
+	outgoing        *mirror.Outgoing   // the upload of Files, if Mirror is set
 	listed          *worktree.Tree     // the last listing of Files
-	packages        python.PackagePlan // of listed
-	sizeLimit       func() int64       // readSizeLimit, once
+	packages        python.PackagePlan // the local packages for that listing
+	sizeLimit       func() int64       // calls readSizeLimit once and caches the result
 	keepQueued      bool               // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
@@ -208,7 +209,8 @@ func (c Cluster) inBackground(ctx context.Context, delay time.Duration, f func(c
 		case <-ctx.Done():
 			return
 		}
-		if own, err := c.Config.NewSeparateClient(client.Options{WaitForNetwork: c.WaitForNetwork}); err == nil { // the addresses were checked before
+		// An error is not expected here, because the controller addresses were checked earlier.
+		if own, err := c.Config.NewSeparateClient(client.Options{WaitForNetwork: c.WaitForNetwork}); err == nil {
 			defer own.Close()
 			f(ctx, own)
 		}

@@ -26,7 +26,8 @@ import (
 	"rcd/wire"
 )
 
-// This file tells a checkout without a location how to get one.
+// This file advises the user when .rc.yaml declares a volume that has not been created or attached
+// in this checkout.
 
 // maxAttachable limits the existing volumes that a message offers for one mount point.
 const maxAttachable = 3
@@ -39,7 +40,8 @@ type Attachable struct {
 	lastUsed time.Time // only set without a Checkout
 }
 
-// FindAttachable returns the volumes that a slot could share, the most likely one first.
+// FindAttachable returns the existing volumes that the user could attach to slot, an entry of
+// .rc.yaml. The most likely one comes first.
 func (c Cluster) FindAttachable(ctx context.Context, store *volumestate.Store, slot volumestate.Slot) []Attachable {
 	return findAttachable(ctx, store, slot, c.storedVolumes(ctx, store))
 }
@@ -92,8 +94,9 @@ func wasDeleted(v model.Volume, stored []wire.HostVolumes) bool {
 	return volumedir.IsManaged(v.Dir) && lacking > 0 && lacking == len(v.Hosts)
 }
 
-// recordedVolumes returns the volumes that this machine's checkouts of a repository have at the
-// slot's path. The original of a copy, and earlier clones at the same path, come first.
+// recordedVolumes returns the volumes that this machine's checkouts of a repository use at the
+// slot's mount point. The most closely related checkouts come first: the one from which this
+// checkout was copied, and earlier clones in the same directory.
 func recordedVolumes(ctx context.Context, store *volumestate.Store, slot volumestate.Slot, repository string) (found []Attachable) {
 	own, _ := store.Checkout(slot.Checkout) // the result is only advice
 	isRelative := func(other volumestate.Checkout) bool { return other.ID == own.ID || other.Dir == own.Dir }
@@ -138,7 +141,8 @@ func (c Cluster) AttachAdvice(slot volumestate.Slot, found []Attachable) (steps 
 	return steps
 }
 
-// NotAddedError returns the error for declared volumes for which their checkout has no location.
+// NotAddedError returns the error for volumes that .rc.yaml declares but that have not been created
+// or attached in this checkout. slots must not be empty.
 func (c Cluster) NotAddedError(ctx context.Context, store *volumestate.Store, slots ...volumestate.Slot) error {
 	var names, steps []string
 	all := volumestate.Slot{Checkout: slots[0].Checkout}
@@ -179,8 +183,9 @@ func (c Cluster) SlotCommand(slot volumestate.Slot, verb string, flags ...string
 	return "(cd " + textfmt.ShellWord(slot.Checkout) + " && " + strings.Join(words, " ") + ")"
 }
 
-// directoryIn returns the user's directory if rc volume finds the checkout's .rc.yaml from there.
-// Otherwise, it returns the checkout and false.
+// directoryIn returns the directory in which a suggested rc volume command should run. That is the
+// current directory if rc finds the checkout's .rc.yaml from there. Otherwise it is checkout, and
+// isCurrent is false.
 func (c Cluster) directoryIn(checkout string) (dir string, isCurrent bool) {
 	here, _ := os.Getwd() // a deleted directory is in no checkout
 	here = realpath.Of(here)

@@ -57,7 +57,8 @@ func (r *Tracker) checkLocalChanges(volumes model.Volumes) (finish func(submitte
 	}
 }
 
-// localSlot returns the entry from which rc volume sync would update a volume.
+// localSlot returns the .rc.yaml entry whose local directory rc volume sync would upload to v. ok
+// is false if there is none, or if v is an output volume or a directory that rc does not manage.
 func (r *Tracker) localSlot(v model.Volume) (slot volumestate.Slot, ok bool) {
 	from, hasSource := r.VolumeSources[v.Path]
 	if from.Checkout == "" && r.again != nil {
@@ -97,7 +98,7 @@ func (r *Tracker) startChangeCheck(ctx context.Context, dir string, slot volumes
 		since := time.Now()
 		return func(ctx context.Context) {
 			warn("rc cannot tell whether volume %q matches your local files, because it has no record of the upload; until the first sync, it notices only changes from now on", slot.Path)
-			_ = store.StartManifest(ctx, dir, since) // otherwise, the warning is repeated
+			_ = store.StartManifest(ctx, dir, since) // after an error, the next submission warns again
 		}
 	}
 	if err != nil {
@@ -114,8 +115,9 @@ func (r *Tracker) startChangeCheck(ctx context.Context, dir string, slot volumes
 	}
 }
 
-// warnOfOutputChanges warns of the local changes in the output volumes. Each warning appears only once,
-// so it precedes the submission. The caller must call markReported if the job exists.
+// warnOfOutputChanges warns about local changes in the output volumes. Each warning appears only
+// once, so it is printed before the job is submitted. If the submission succeeds, the caller must
+// call markReported to keep the warnings from repeating.
 func (r *Tracker) warnOfOutputChanges(o client.SubmitOptions) (markReported func()) {
 	ctx, cancel := context.WithTimeoutCause(r.ctx, changesBudget, errTooManyFiles)
 	defer cancel()
@@ -208,7 +210,8 @@ func (r *Tracker) syncCommand(slot volumestate.Slot, paths []string) string {
 		}
 		more = append(more, word)
 	}
-	if slot.Profile != "" { // the flag must not separate the paths
+	// Add --profile here, after all the paths, because a flag must not come between them.
+	if slot.Profile != "" {
 		more = append(more, "--profile", slot.Profile)
 	}
 	return r.SlotCommand(volumestate.Slot{Checkout: slot.Checkout, Path: path.Join(slot.Path, paths[0])}, "sync", more...)

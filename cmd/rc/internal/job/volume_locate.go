@@ -27,14 +27,16 @@ func refuseVolume(format string, args ...any) error {
 	return &failure.State{Exit: failure.ExitFailed, Code: "volume_refused", Text: fmt.Sprintf(format, args...)}
 }
 
-// IsOwnDir reports whether dir, which is not expanded, has the form of the directories that rc
-// creates for this user. On a shared account, one without {user} could be a colleague's.
+// IsOwnDir reports whether dir has the form of the directories that rc creates for this user. dir
+// must still contain the {user} placeholder: on a shared account, a directory without it could
+// belong to a colleague.
 func IsOwnDir(dir string) bool {
 	return strings.HasPrefix(dir, path.Join(volumedir.Parent, model.VolumeUser)+"/") && volumedir.IsManaged(dir)
 }
 
-// Locate returns a volume on its current hosts, including those whose copy is outdated. It does not
-// expand {user}. If the checkout has no location for a declaration, Locate returns it unchanged.
+// Locate returns v with its directory and current hosts filled in, including hosts whose copy is
+// outdated. It does not expand {user}. If v is only a declaration and the checkout has no location
+// recorded for it, Locate returns v unchanged.
 func Locate(store *volumestate.Store, v model.Volume, from volumeentry.Source) (model.Volume, volumestate.Copies, error) {
 	if volumeentry.IsDeclaration(v) {
 		checkout, err := store.Checkout(from.Checkout)
@@ -89,7 +91,8 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from v
 	if err != nil || len(v.Hosts) == 0 {
 		return v, err
 	}
-	if from.Checkout == "" && r.again != nil { // only for the suggested commands
+	// The slot is needed only to build the commands that the messages below suggest.
+	if from.Checkout == "" && r.again != nil {
 		from.Slot = volumestate.Slot{Checkout: r.again.origin.Sync, Path: v.Path}
 	}
 	current := slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return slices.Contains(copies.Outdated, host) })
@@ -108,8 +111,9 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from v
 	return v, nil
 }
 
-// checkNamedEntries guards the writable entries that name a directory. Such an entry may come from
-// someone else's commit, and gives the same directory to every checkout.
+// checkNamedEntries checks the writable .rc.yaml entries that specify a directory explicitly before
+// a job uses them. Such an entry may come from someone else's commit, and makes every checkout
+// write to the same directory.
 func (r *Tracker) checkNamedEntries(ctx context.Context) error {
 	for _, v := range r.Volumes {
 		from := r.VolumeSources[v.Path]

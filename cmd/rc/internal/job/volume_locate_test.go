@@ -100,8 +100,8 @@ func (p *volumeProject) updateCopies(dir string, change func(*volumestate.Copies
 	}
 }
 
-// submits checks the volumes, or the error, of a submission with --volume flags. With an earlier
-// job, it repeats that job.
+// submits prepares a submission with the given --volume flags, and checks that its volume list or
+// its error contains want. If again is not nil, the submission repeats that job instead.
 func (p *volumeProject) submits(want string, again *Again, flags ...string) {
 	p.t.Helper()
 	r := p.cluster.Track(p.t.Context(), "ann")
@@ -159,7 +159,8 @@ func TestADeclaredVolumeNeedsALocationInItsCheckout(t *testing.T) {
 	p.root = renamed
 	p.submits("data=box:"+expandedDir+":ro", nil)
 
-	// One that moves to another file system has a new inode number, and is offered the volume.
+	// A checkout that moves to another file system gets a new inode number. It does not keep its
+	// volume automatically, but rc suggests attaching it.
 	p.root = filepath.Join(realpath.Of(t.TempDir()), "moved")
 	if err := cmp.Or(os.CopyFS(p.root, os.DirFS(renamed)), os.RemoveAll(renamed)); err != nil {
 		t.Fatal(err)

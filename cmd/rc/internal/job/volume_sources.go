@@ -115,8 +115,9 @@ func (r *Tracker) omitFlag(v model.Volume) string {
 	return "--volume " + textfmt.ShellWord(filepath.ToSlash(name)+"=")
 }
 
-// sourceJob looks up a job, or one member of an array. It returns nil instead of an error that the
-// submission will also report. An overload is returned, because it does not stop a submission.
+// sourceJob looks up a job, or one member of an array. After most errors it returns nil, nil,
+// because the submission will report the same error. It does return an overload error, because the
+// submission could outlast the overload and succeed without the caller's check.
 func (r *Tracker) sourceJob(id string) (*wire.Job, error) {
 	if r.again != nil && r.again.job.ID == id {
 		return r.again.job, nil

@@ -11,8 +11,9 @@ import (
 	"rcd/wire"
 )
 
-// StateCache remembers whose volume state to open, so that a command asks the cluster only once. The
-// zero value is ready for concurrent use, with one cluster and token.
+// StateCache caches the user and the cluster key that identify the local volume state, so that a
+// command asks the cluster for them only once. The zero value is ready to use. It is safe for
+// concurrent use, but only with a single cluster and token.
 type StateCache struct {
 	mu  sync.Mutex // guards the fields below
 	who *wire.Whoami

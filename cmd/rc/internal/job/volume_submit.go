@@ -142,7 +142,8 @@ func (r *Tracker) warnOfNewerVolumes(a *Again) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
-		// --volume decides about its own paths, and can stand in for a volume that the job lacks.
+		// If --volume was given, warn only about inherited volumes. A flag overrides the entry for
+		// its own path, and may also substitute for a volume that the earlier job lacked.
 		if _, isInherited := r.VolumeSources[name]; len(a.Volumes) > 0 && !isInherited {
 			continue
 		}
@@ -176,7 +177,8 @@ func (r *Tracker) warnOfOtherCheckout(a *Again) {
 	}
 }
 
-// inherits reports whether a rerun mounts the directory that an entry stands for now, in its mode.
+// inherits reports whether a rerun mounts the same directory, in the same mode, as entry currently
+// specifies.
 func (r *Tracker) inherits(entry model.Volume, from volumeentry.Source) bool {
 	inherited, found := r.Volumes.At(entry.Path)
 	if !found {
@@ -267,7 +269,8 @@ func (c Cluster) CheckVolumeLevel(ctx context.Context) error {
 	return rejection(string(command.FeatureRefused), "volumes require "+version.OfLevel(command.LevelVolumes)+", which the cluster has not reached; complete the upgrade of rcd, see: rc version")
 }
 
-// previewVolumes locates the volumes for an explanation, which warns where a submission would fail.
+// previewVolumes locates the volumes for --explain. An error that would fail a submission becomes a
+// warning.
 func (r *Tracker) previewVolumes() {
 	r.located = r.Volumes
 	if len(r.VolumeSources) == 0 {
@@ -291,7 +294,10 @@ func (r *Tracker) onVolumeHosts(selector string) string {
 
 // findUnfinished starts listing the submitter's unfinished jobs in the background, if the new job
 // could share an output volume with them. The returned function waits for the list, which is
-// incomplete after an error. It does not wait out an overload, because the job's heartbeats begin later.
+// incomplete after an error.
+//
+// The listing times out even during an overload. The new job's heartbeats start only after the list
+// has been awaited, so a long wait would delay them.
 func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() ([]wire.Job, error)) {
 	if !o.Volumes.HasOutputs() || r.Members != nil || r.Service != nil {
 		return func() ([]wire.Job, error) { return nil, nil }

@@ -55,7 +55,9 @@ func (r *Tracker) AwaitEnd() error {
 		return nil
 	}
 	ctx := r.ctx
-	if !r.lost && !r.WaitForNetwork { // otherwise the job may run for days
+	// Limit the wait only if the job is known to be ending. If its output was lost or
+	// WaitForNetwork is set, it may still run for days.
+	if !r.lost && !r.WaitForNetwork {
 		var cancel context.CancelFunc
 		ctx, cancel = overload.WithTimeout(ctx, EndWait)
 		defer cancel()
