@@ -20,7 +20,7 @@ func Below(dir, path string) (string, bool) {
 // IsHome reports whether dir, which contains no symlinks, is the home directory or the root of the
 // file system. Neither counts as a project.
 func IsHome(dir string) bool {
-	home, _ := os.UserHomeDir() // without one, no directory equals it
+	home, _ := os.UserHomeDir() // after an error, home is "" and matches no directory
 	if resolved, err := filepath.EvalSymlinks(home); err == nil && resolved == dir {
 		return true
 	}
@@ -38,7 +38,8 @@ func Repository(start string) string {
 	return start
 }
 
-// UpTo returns dir and its parents, nearest first, up to and including top. With "", it returns all.
+// UpTo returns dir and its parents, nearest first, up to and including top. If top is "", it
+// continues to the root of the file system.
 func UpTo(dir, top string) []string {
 	dirs := []string{dir}
 	for dir != top && dir != filepath.Dir(dir) {

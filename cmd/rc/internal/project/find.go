@@ -51,7 +51,8 @@ func find(dir string) (*location, error) {
 	}
 }
 
-// HasDefaults reports whether a file applies to dir that rc init would not extend.
+// HasDefaults reports whether a .rc.yaml applies to dir. A file that only lists volumes, as created
+// by rc volume add, does not count, because rc init can still extend it.
 func HasDefaults(dir string) bool {
 	at, err := find(dir)
 	if err != nil || at.path == "" {

@@ -50,7 +50,8 @@ func adviseBlock(err error, data []byte) error {
 	return err
 }
 
-// followVersionFile makes a mirrored job's setup from the file request the project's current Python version.
+// followVersionFile updates the setup to request the Python version that the project currently
+// pins. It applies only to a mirrored job without an image whose setup comes from .rc.yaml.
 func (m *merger) followVersionFile() {
 	setupFromFile := m.ofFile(keySetup) != nil && m.Setup != ""
 	if setupFromFile && m.Mirror && m.Image == "" {

@@ -29,7 +29,7 @@ const editPoll = 20 * time.Millisecond
 type VolumeFile struct {
 	// Root is the synced directory and Here the current one. Both are absolute, without symlinks.
 	Root, Here string
-	Checkout   string // the file's directory, in the same form
+	Checkout   string // the directory of .rc.yaml, also absolute and without symlinks
 	Name       string // of the file, for messages
 	// Syncs and Mirrors report whether the file turns on these options.
 	Syncs, Mirrors bool

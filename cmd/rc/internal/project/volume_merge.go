@@ -38,8 +38,9 @@ func (s *section) readVolume(text string, line int) error {
 	return checkPath("./" + text)
 }
 
-// volumeText returns the text of an item of the volume key, or "". YAML reads a declaration as a pair
-// if it has a space after the colon, or stands in brackets.
+// volumeText returns the text of one item under the volume key, or "" if the item is invalid. YAML
+// parses a declaration such as data:ro as a mapping if it has a space after the colon or appears in
+// brackets, so volumeText converts such a mapping back to text.
 func volumeText(item yamlconf.Value) string {
 	if !item.IsMapping() {
 		return item.Text()

@@ -38,8 +38,8 @@ type Submission struct {
 // PackagePlan says what a job gets from the local environment. Without one, it is the zero value.
 type PackagePlan struct {
 	Environment string // directory of the virtual environment
-	// List is what the host installs before the setup. It is empty unless the key is on and
-	// CompareOnly is "".
+	// List is what the host installs before the setup. It is empty unless Submission.Enabled is set
+	// and CompareOnly is "".
 	List packagelist.List
 	// CompareOnly is why rc cannot install the local packages, such as "the project uses uv.lock".
 	// It is set even if the key is off.
@@ -115,7 +115,8 @@ func PlanPackages(s Submission) PackagePlan {
 			plan.LeftOut = append(plan.LeftOut, LeftOut{Name: p.Name, Reason: reason, Declared: g.provided[p.Name]})
 		}
 	}
-	// A job without its own packages uses the Python in its PATH, which may be the local environment.
+	// A job that brings no packages uses the Python in its PATH, which may be the local environment
+	// itself, so the warnings do not apply.
 	hasOwnPackages := installs || s.Image != "" || strings.TrimSpace(withoutComments(s.Setup)) != ""
 	if hasOwnPackages {
 		plan.Warnings = slices.Concat(env.Warnings, g.editableWarnings(installs, plan.CompareOnly == "" && !s.Declined))

@@ -115,8 +115,9 @@ func (g *packageGraph) projectSource() string {
 	return ""
 }
 
-// otherListSource checks the requirements files that the setup does not read. One that chooses an
-// index matters if it lists a local package that the job would get only from rc.
+// otherListSource returns an index setting from the requirements files that the setup does not
+// read, or "". Such a file matters only if it lists a local package that the setup does not
+// provide, because rc would request that package from the wrong index.
 func (g *packageGraph) otherListSource() string {
 	isExtra := func(r venv.Requirement) bool { return g.byName[r.Name] != nil && !g.provided[r.Name] }
 	for _, dir := range []string{"", "requirements/"} {
@@ -160,7 +161,8 @@ func tomlSource(file string) string {
 	return ""
 }
 
-// tomlWords returns a setting as it would be written in a variable.
+// tomlWords formats a TOML value as the equivalent environment variable would contain it. It
+// reduces a table to its url, and separates list items with spaces.
 func tomlWords(value any) string {
 	words := ""
 	switch v := value.(type) {
@@ -220,8 +222,8 @@ func userSource(environment string) string {
 	return ""
 }
 
-// choosesLocally is choosesSource for a setting of this machine, where an empty directory supplies
-// no packages.
+// choosesLocally is like choosesSource, but for a setting on this machine. It returns false if the
+// value is an empty local directory, because no package can come from there.
 func choosesLocally(name, value string) bool {
 	if !choosesSource(name, value) {
 		return false

@@ -124,7 +124,8 @@ func (g *packageGraph) importsDirectly(p *venv.Package) bool {
 		}
 	}
 	return slices.ContainsFunc(searched, func(dir string) bool {
-		if filepath.IsAbs(dir) { // it exists in a mirrored job
+		// A mirrored job sees the project at the same absolute path.
+		if filepath.IsAbs(dir) {
 			return resolved(dir) == source
 		}
 		return filepath.Join(g.WorkDir, dir) == source
@@ -170,7 +171,8 @@ func splitVersion(version string) (numbers []int, suffix string) {
 	return numbers, suffix
 }
 
-// suffixRank orders the versions of one release.
+// suffixRank returns a sort key for versions with the same numbers: dev releases first, then other
+// pre-releases, the final release, and post-releases.
 func suffixRank(suffix string) int {
 	switch {
 	case strings.HasPrefix(suffix, "dev"):

@@ -51,7 +51,8 @@ func newPackageGraph(s Submission, environment string, packages []*venv.Package)
 	return g
 }
 
-// closure returns the local packages that pending leads to, each with the requirements that apply.
+// closure returns the local packages that the requirements in pending need, directly or indirectly.
+// It maps each package's name to its requirements, including those of requested extras.
 func (g *packageGraph) closure(pending []venv.Requirement) map[string][]venv.Requirement {
 	found := map[string][]venv.Requirement{}
 	visited := map[[2]string]bool{}
@@ -75,8 +76,8 @@ func (g *packageGraph) closure(pending []venv.Requirement) map[string][]venv.Req
 	return found
 }
 
-// fromIndex reports whether an index has a package under its name. Without a record of the origin,
-// the evidence is that a package from an index requires it.
+// fromIndex reports whether p was installed from a package index. A legacy installation records no
+// origin, so it counts only if a package from an index requires it.
 func (g *packageGraph) fromIndex(p *venv.Package) bool {
 	if p.Origin != venv.Legacy {
 		return p.Origin == venv.Index
@@ -87,8 +88,8 @@ func (g *packageGraph) fromIndex(p *venv.Package) bool {
 	})
 }
 
-// leaveOut fills leftOut. It includes every dependent, whose installation would ask the index for
-// the name.
+// leaveOut fills leftOut. It also excludes every package that depends on an excluded one, because
+// installing the dependent would request the excluded name from the index.
 func (g *packageGraph) leaveOut() {
 	for _, p := range g.packages {
 		if reason := g.ownReason(p); reason != "" {
@@ -108,13 +109,16 @@ func (g *packageGraph) leaveOut() {
 	}
 }
 
-// ownReason returns why a package is left out, regardless of other packages that are, or "".
+// ownReason returns why p itself must be left out, or "". Unlike leaveOut, it does not consider
+// whether p's dependencies are left out.
 func (g *packageGraph) ownReason(p *venv.Package) string {
 	switch {
 	case p.Origin == venv.Editable && g.uploadedProject(p.Dir) == "":
 		return "is installed from " + g.describeMissing(p.Dir)
 	case p.Origin == venv.Editable:
-		for _, r := range g.requires[p.Name] { // after --no-deps, the name may be a private one
+		// A dependency can be missing locally after an installation with --no-deps. It may be a
+		// private package, whose name must not be requested from the index.
+		for _, r := range g.requires[p.Name] {
 			if g.byName[r.Name] == nil && !r.Conditional && !g.setup.names(r.Name) {
 				return "requires " + r.Name + ", which is not installed locally"
 			}
@@ -143,7 +147,8 @@ func (g *packageGraph) list() (list packagelist.List, undeclared []packagelist.P
 			entry.Role = packagelist.Editable
 			entry.Path = g.uploadedProject(p.Dir)
 		case p.Name == "setuptools" && top[p.Name]:
-			// Before Python 3.12, every environment has it. Later, the user must have wanted it.
+			// Before Python 3.12, every environment includes setuptools. In later versions, it is
+			// present only if the user installed it.
 			if !allowsMinor(">=3.12", environmentVersion(g.environment)) {
 				continue
 			}
@@ -154,8 +159,9 @@ func (g *packageGraph) list() (list packagelist.List, undeclared []packagelist.P
 				undeclared = append(undeclared, entry)
 			}
 		case !certain[p.Name] && len(g.requires[p.Name]) == 0 && p.Portable() && !g.setup.namesConditionally(p.Name):
-			// Only some platforms pull it in, as Windows does colorama, but the user's code may import
-			// it. It is pure Python without dependencies, so it installs on any host.
+			// This dependency is required only on some platforms, like colorama on Windows, but the
+			// user's code may import it. It is pure Python without dependencies, so it is safe to
+			// install on any host.
 			entry.Role = packagelist.TopLevel
 		}
 		if entry.Role != packagelist.Dependency || entry.Version != "" {
@@ -165,8 +171,8 @@ func (g *packageGraph) list() (list packagelist.List, undeclared []packagelist.P
 	return list, undeclared
 }
 
-// topLevel returns the packages to install by name, and those that another package requires on
-// every platform.
+// topLevel returns two sets of package names. top contains the packages to install by name, and
+// certain contains the packages that another package requires on every platform.
 func (g *packageGraph) topLevel() (top, certain map[string]bool) {
 	top, certain = map[string]bool{}, map[string]bool{}
 	required := map[string]bool{}

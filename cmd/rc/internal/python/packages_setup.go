@@ -30,7 +30,8 @@ var (
 	valueOptions = []string{"-r", "--requirement", "--requirements", "-c", "--constraint", "--constraints", "-e", "--editable",
 		"-i", "--index-url", "--extra-index-url", "--index", "--default-index", "-f", "--find-links", "--torch-backend",
 		"--extra", "--group", "--override", "-p", "--python", "-t", "--target", "--no-binary", "--only-binary", "-C", "--config-file"}
-	// currentDirectory replaces the ways in which shells, PDM and Hatch refer to it.
+	// currentDirectory replaces the shell, PDM and Hatch placeholders for the current directory
+	// with ".".
 	currentDirectory = strings.NewReplacer("/${PROJECT_ROOT}", ".", "${PROJECT_ROOT}", ".", "{root:uri}", ".", "${PWD}", ".", "$PWD", ".")
 	reinstallOptions = []string{"-U", "--upgrade", "--force-reinstall", "--reinstall", "-I", "--ignore-installed"}
 )
@@ -42,7 +43,7 @@ type setupContents struct {
 	paths   map[string]pathInstall // by resolved directory
 	members map[string]bool        // the names that uv takes from its workspace
 	manager string                 // a tool that controls the whole environment, such as "uv sync"
-	source  string                 // the first choice of an index, as a reason to only compare
+	source  string                 // the first setting that selects an index, for PackagePlan.CompareOnly
 	lastDir string                 // where a line at the end of the setup would run
 
 	project   string
@@ -152,7 +153,8 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 		c.manager = "pixi"
 		c.readManagedProject(dir, pixiFile)
 	case slices.Contains([]string{"conda", "mamba", "micromamba"}, words[0]) || (words[0] == "create" && has("-p")):
-		// The second form is what remains of "$(command -v conda) env create -p".
+		// The "create" case matches "$(command -v conda) env create -p", whose first words are lost
+		// in parsing.
 		c.manager = "conda"
 		for _, word := range words {
 			c.mention(word)

@@ -164,7 +164,8 @@ type pythonProject struct {
 	sentFiles
 	pyproject
 	script string // the text of setup.py
-	// local describes the project's virtual environment. If there is one, it replaces the guesses.
+	// local describes the project's virtual environment. If there is one, the proposal uses its
+	// packages instead of guessing which ones the project needs.
 	local PackagePlan
 }
 
@@ -215,8 +216,9 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 
 func (py *pythonProject) hasEnvironment() bool { return py.local.Environment != "" }
 
-// useLocalPackages turns on the local packages if there are any, and makes the upload include the
-// editable ones in the repository. Each submission warns of the others.
+// useLocalPackages turns on local-packages if the project has a virtual environment, and extends
+// the upload to include the editable packages inside the repository. Editable packages outside the
+// repository cause a warning at each submission instead.
 func (py *pythonProject) useLocalPackages(p *proposal) {
 	p.localPackages = py.hasEnvironment()
 	for _, installed := range py.local.Installed {
@@ -302,7 +304,9 @@ func filesOf(lists []requirementList) (files []string) {
 	return files
 }
 
-// chooseLists returns the basic list and the wanted ones, or the only one that a job can need.
+// chooseLists returns the requirements files to install: the main one (see mainParts) and those
+// that a GPU job probably needs (see wantedParts). If there are none, and exactly one file is not
+// meant for development, it returns that file.
 func chooseLists(lists []requirementList) []string {
 	var chosen, forJobs []string
 	for _, group := range slices.Concat([][]string{mainParts}, wantedParts) {

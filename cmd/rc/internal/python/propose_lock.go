@@ -47,8 +47,9 @@ func (f sentFiles) pylocks() (locks []requirementList) {
 	return locks
 }
 
-// installLocks adds the commands for lock files and for the project itself. declared is the text of
-// pyproject.toml. uv accepts nothing else next to a lock file, so each has its own command.
+// installLocks adds the commands that install the lock files and the project itself. declared is
+// the text of pyproject.toml. Each lock file needs its own command, because uv accepts no other
+// requirements alongside one.
 func (py *pythonProject) installLocks(p *proposal, files []string, declared string) error {
 	extras, groups := py.chooseExtras(p), py.chooseGroups(p, nil)
 	hasProject := false
@@ -144,7 +145,7 @@ func (py *pythonProject) uvDefaultGroups() (names []string) {
 	if py.Tool.UV.DefaultGroups == "all" {
 		return slices.Collect(maps.Keys(py.Groups))
 	}
-	listed, _ := py.Tool.UV.DefaultGroups.([]any) // uv reports another type
+	listed, _ := py.Tool.UV.DefaultGroups.([]any) // uv itself rejects a value of another type
 	for _, name := range listed {
 		names = append(names, fmt.Sprint(name))
 	}

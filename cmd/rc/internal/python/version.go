@@ -160,9 +160,9 @@ func (p *proposal) recordPython(dir string) {
 	}
 }
 
-// WithPinnedVersion returns setup with a request for the version that the versionFile of the project
-// in dir contains now. The host cannot read that file if git ignores it, or if it is above the synced
-// directory.
+// WithPinnedVersion returns setup with a directive that requests the Python version in the
+// project's versionFile. The directive is needed because the host cannot read that file if git
+// ignores it, or if it is above the synced directory. dir is the project's directory.
 func WithPinnedVersion(setup, dir string) string {
 	version := pinnedVersion(localpath.UpToRepository(dir))
 	if bringsPython(setup) || version == "" || !supportsVersion(dir, version) {

@@ -15,7 +15,9 @@ func Of(name string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}
-	dir, err := os.Getwd() // it can have links, which .. does not follow back
+	// The working directory may contain symlinks. Resolve them before joining, or a leading ".."
+	// would lead to the link's parent instead of the target's.
+	dir, err := os.Getwd()
 	if err != nil {
 		return ""
 	}

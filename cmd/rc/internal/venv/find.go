@@ -47,7 +47,7 @@ func ownerOf(env string) string {
 		return strings.TrimSpace(project)
 	}
 	parent := filepath.Dir(env)
-	home, _ := os.UserHomeDir() // without one, no directory equals it
+	home, _ := os.UserHomeDir() // after an error, home is "" and matches no directory
 	if home != "" && realpath.Of(parent) == realpath.Of(home) {
 		return ""
 	}

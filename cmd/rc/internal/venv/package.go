@@ -17,7 +17,8 @@ import (
 	"rcd/internal/packagelist"
 )
 
-// maxRead limits what is read of any file. Headers that quote licenses reach about 100 KB.
+// maxRead limits how many bytes are read from any file. Metadata headers that include a license
+// text reach about 100 KB.
 const maxRead = 4 << 20
 
 // Origin says where a package was installed from.
@@ -75,10 +76,11 @@ func readPackage(record string, buffer []byte) *Package {
 	name, version, _ := strings.Cut(stem, "-")
 	switch suffix {
 	case ".dist-info":
-		p.setName(name, version) // remains if METADATA is damaged
+		p.setName(name, version) // a fallback in case METADATA is damaged
 		metadataErr := p.readHeaders(filepath.Join(record, "METADATA"), buffer)
 		p.damage = cmp.Or(metadataErr, p.readOrigin())
-		// Only an otherwise complete record proves that there never was a direct_url.json.
+		// A missing direct_url.json normally means that the package is from an index. In a damaged
+		// dist-info the file may have been lost, so RECORD must confirm that it never existed.
 		if metadataErr != nil && p.Origin == Index && !listsNoURL(record) {
 			p.Origin = Unknown
 		}
