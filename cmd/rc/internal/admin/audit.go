@@ -14,7 +14,8 @@ import (
 	"rcd/wire"
 )
 
-// changeWords describes the actions of a wire.Change without a Text. Others are shown as they are.
+// changeWords maps the action of a wire.Change to a phrase, for changes that have no Text. An
+// action that is not listed here is shown unchanged.
 var changeWords = map[string]string{
 	"job.enqueue": "submit", "job.kill": "kill", "job.requeue": "requeue", "job.change": "change", "lease.extend": "extend", "lease.release": "release",
 	"device.clear": "clear", "device.fault": "report a fault on", "device.retire": "retire", "host.drain": "drain",

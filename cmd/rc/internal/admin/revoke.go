@@ -29,8 +29,9 @@ func NameWithoutTokens(tokens []wire.Token, target string) string {
 	return name
 }
 
-// HostWithoutTokens returns the host whose last token goes if target, an ID or a name, is revoked. It
-// returns "" if there is none. A join code does not count, because no agent is connected with it.
+// HostWithoutTokens returns the host that would have no token left if target, a token ID or name,
+// were revoked. It returns "" if there is no such host. A join code does not count as a token,
+// because no agent is connected with it.
 func HostWithoutTokens(tokens []wire.Token, target string) string {
 	host, remaining := "", map[string]bool{}
 	for _, t := range tokens {

@@ -33,8 +33,9 @@ type OnlyOnHost struct {
 	Unreachable bool
 }
 
-// Unstored lists the results that only one host has. It asks the host for the missing sizes, as far
-// as the time allows, and omits the jobs whose files the host lacks or the owner has fetched.
+// Unstored lists the job results that exist only on the given host. It asks the host for their
+// sizes until unstoredTimeout expires. It omits results that the host no longer has. It also omits
+// results that are empty or that the owner has fetched, unless an unfinished job needs them.
 func Unstored(ctx context.Context, c *client.Client, host string) (OnlyOnHost, error) {
 	ctx, cancel := context.WithTimeout(ctx, unstoredTimeout)
 	defer cancel()
@@ -59,7 +60,8 @@ func isUnreachable(ctx context.Context, c *client.Client, host string) bool {
 	return slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host && h.State == wire.HostUnreachable })
 }
 
-// measured returns results with their size on the host, or the zero value if none would be lost.
+// measured returns u with the size that the host reports, if u has none yet. It returns the zero
+// value if nothing would be lost with the host, and u unchanged if the request fails.
 func measured(ctx context.Context, c *client.Client, host string, u wire.UnstoredResults) wire.UnstoredResults {
 	job := wire.Job{ID: u.JobID, Work: &wire.Work{Hosts: []string{host}}}
 	if err := c.AddResultsSize(ctx, &job); err != nil {
@@ -79,10 +81,12 @@ func measured(ctx context.Context, c *client.Client, host string, u wire.Unstore
 
 // UnstoredOptions says how to describe an OnlyOnHost.
 type UnstoredOptions struct {
-	// All requests a row for each job. Otherwise, a long list or that of an unreachable host is shortened.
+	// All requests a row for each job. Otherwise, a long list is truncated, and the list for an
+	// unreachable host is replaced by a summary.
 	All bool
-	// ForRetire is set by rc retire, even without --yes. It names every job, because nothing lists them
-	// once the host is retired, and the only other command that does so would drain the host.
+	// ForRetire is set by rc retire, even without --yes, and makes the warning name every job. No
+	// command can list the jobs once the host is retired. Before that, only rc drain can, and it
+	// would drain the host.
 	ForRetire bool
 	// Retiring is set if the host is about to leave the cluster, so that rc can no longer copy files.
 	Retiring bool

@@ -18,7 +18,8 @@ import (
 // shownVolumes is the length of a short list, which fits on a screen.
 const shownVolumes = 10
 
-// guideStep names the page that also covers unreachable hosts, restoring and handing over.
+// guideStep points to the guide, which covers what the warnings omit: unreachable hosts, restoring
+// volumes and handing them over.
 const guideStep = "Guide: docs/operate/volumes.md"
 
 // LeavingVolumeLines lists all the volumes of a host that is being retired or has lost its token.
@@ -71,7 +72,8 @@ func UserVolumeLines(users []string, all []wire.HostVolumes) (lines []string) {
 	return lines
 }
 
-// hostVolumeLines lists at most limit of a host's stored volumes, and as many recorded ones.
+// hostVolumeLines lists the volumes that a host has reported, and then those that it may have
+// according to the job history. Each list shows at most limit volumes.
 func hostVolumeLines(h wire.HostVolumes, limit int) (lines []string) {
 	if len(h.Volumes) > 0 {
 		lines = append(lines, fmt.Sprintf("warning: host %s stores %s:", h.Host, textfmt.Count(len(h.Volumes), "volume")))
@@ -91,8 +93,8 @@ func hostVolumeLines(h wire.HostVolumes, limit int) (lines []string) {
 	return lines
 }
 
-// whyIncomplete returns why a host's inventory is incomplete. The messages for these states end with
-// advice that applies only to rc volume list.
+// whyIncomplete returns why a host's inventory is incomplete. For some states it replaces
+// h.Message, which ends with advice that applies only to rc volume list.
 func whyIncomplete(h wire.HostVolumes) string {
 	switch h.State {
 	case wire.InventoryHostAway:
@@ -162,10 +164,12 @@ func moveStep(hosts ...wire.HostVolumes) string {
 	return "Move (as the owner, in the project): rc volume move HOST"
 }
 
-// saveStep returns, as an example, the command that copies one user's volumes on the first host
-// that has any. It reads as the volumes' account, because root may lack access to an NFS home and
-// must not follow a user's symlinks. It overwrites nothing. tar's default format drops fractions of
-// seconds, so every restored file would count as changed.
+// saveStep returns an example backup command, which copies one user's volumes on the first host
+// that has any. The command never overwrites a file.
+//
+// It reads as the account that owns the volumes, because root may lack access to an NFS home and
+// must not follow a user's symlinks. It uses the pax format, because tar's default format drops
+// fractions of a second, so every restored file would count as changed.
 func saveStep(hosts ...wire.HostVolumes) string {
 	for i, h := range hosts {
 		if len(h.Volumes) == 0 {
@@ -187,7 +191,7 @@ func saveStep(hosts ...wire.HostVolumes) string {
 	return ""
 }
 
-// FirstNames returns the first names, and how many more there are.
+// FirstNames joins the first few names with commas, and says how many more there are.
 func FirstNames(names []string) string {
 	const shown = 5
 	if len(names) <= shown {

@@ -26,7 +26,8 @@ func TestVolumeWarnings(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		lines []string
-		// want are parts of the text, or with "!" parts that it must lack. Without any, it must be empty.
+		// want lists substrings that the text must contain, or must not contain if they start with
+		// "!". If want is empty, the text must be empty.
 		want []string
 	}{
 		"retire an empty host":   {LeavingVolumeLines(empty), nil},

@@ -33,7 +33,8 @@ type Config struct {
 	// Follows means that the command follows a job, so none of its clients may give up because the cluster is
 	// overloaded. Otherwise it could exit without the job's results.
 	Follows bool
-	// Overloaded, if not nil, receives client.NoticeOverloaded from the clients that have no Notify.
+	// Overloaded, if not nil, receives client.NoticeOverloaded from each client that was created
+	// without its own client.Options.Notify.
 	Overloaded func(client.Notice)
 
 	shared *shared // nil unless the Config comes from Load

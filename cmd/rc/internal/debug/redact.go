@@ -41,7 +41,8 @@ func redactAlarms(alarms []wire.Alarm) (out []wire.Alarm) {
 func redactStatus(s *wire.Status) {
 	for i, p := range s.Problems {
 		s.Problems[i].Message = redactMessage(p.Code, p.Message)
-		if s.Problems[i].Message == omitted { // these can repeat parts of the message
+		// The headline and the subject can repeat parts of the message, so omit them with it.
+		if s.Problems[i].Message == omitted {
 			s.Problems[i].Headline, s.Problems[i].Subject = "", ""
 		}
 		s.Problems[i].Cause, s.Problems[i].User = "", ""

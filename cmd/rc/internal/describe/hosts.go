@@ -47,7 +47,8 @@ func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.Host
 	state := func(h wire.Host, show func(string) string) string {
 		return human.WithNote(string(h.State), notes(h, show))
 	}
-	// While a disk is short of space, its free space matters more than versions and shares.
+	// If any disk is low on space, the free space column matters more than the version and shares
+	// columns.
 	lowDisk := slices.ContainsFunc(hosts, func(h wire.Host) bool { return storage[h.Name].Trouble() != "" })
 	l := table.Listing[wire.Host]{
 		Short: func(h wire.Host) (map[string]string, string) {
@@ -133,7 +134,7 @@ func outsideOfHost(uses []wire.OutsideUse, full bool, show func(string) string) 
 	return text + " " + OutsideNote(strings.Join(processes, ", "), show)
 }
 
-// lastContact returns the text for the age of a host's last contact, unless that age is unknown.
+// lastContact returns age, the time since a host's last contact, or "unknown" if unknown is set.
 func lastContact(unknown bool, age string) string {
 	if unknown {
 		return "unknown"

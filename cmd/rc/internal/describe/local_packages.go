@@ -11,7 +11,8 @@ import (
 // LocalPackages is what a job with --local-packages gets from the local Python environment.
 type LocalPackages struct {
 	Environment string `json:"environment,omitempty"` // its directory; "" if there is none
-	// CompareOnly is why rc installs nothing.
+	// CompareOnly is the reason why rc cannot install the local packages and only compares them
+	// with the setup. It is "" if rc can install them.
 	CompareOnly string   `json:"compare_only,omitempty"`
 	Install     []string `json:"install,omitempty"`     // requirements, such as numpy==2.1.0
 	Editable    []string `json:"editable,omitempty"`    // directories of the upload

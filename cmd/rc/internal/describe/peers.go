@@ -38,7 +38,9 @@ func Peers(racks bool) table.Listing[wire.RaftPeer] {
 	return table.Listing[wire.RaftPeer]{Name: id, Columns: columns, Short: shortPeer}
 }
 
-// PeerNotes returns what the table of Peers cannot show: failed links, replays, and that it is the view of a minority.
+// PeerNotes returns notes to print with the Peers table. They report failed or slow links,
+// controllers that are replaying their Raft log, and whether the responding controller lacks a
+// quorum and may therefore be the one that is cut off.
 func PeerNotes(peers []wire.RaftPeer) (notes []string) {
 	for _, pair := range wire.FailedLinks(peers) {
 		state := "has failed"

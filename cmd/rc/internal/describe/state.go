@@ -327,7 +327,7 @@ func IdleText(job *wire.Job, now time.Time) string {
 	return fmt.Sprintf("for %s; it ends %s. Keep it: rc extend %s", human.Duration(now.Sub(job.Idle.Since)), ends, job.ID)
 }
 
-// unreachableText warns that the state of a job is only the last that its host reported.
+// unreachableText warns that a job's state may be outdated, because its host is unreachable.
 func unreachableText(job *wire.Job) string {
 	return "host " + human.Clean(job.Host()) + " is unreachable, so this state may be outdated"
 }

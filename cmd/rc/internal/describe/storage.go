@@ -66,7 +66,8 @@ func lowDiskNotes(s *wire.HostStorage) (notes []string) {
 	return notes
 }
 
-// diskColumns returns the columns with the free space: for job directories, and in a wide table for each disk.
+// diskColumns returns the free space columns. A narrow table shows only the disk that holds the job
+// directories, and a wide table shows every disk.
 func diskColumns(storage map[string]*wire.HostStorage, droppable bool) []table.Column[wire.Host] {
 	cell := func(text func([]wire.Disk) string) func(wire.Host) string {
 		return func(h wire.Host) string {
@@ -104,7 +105,8 @@ var unknownDisks = map[string]string{
 	wire.StorageOldAgent:    "the host's agent is too old to report them",
 }
 
-// PrintDisks prints each disk of a host with its usage by user, each after an empty line. s may be nil.
+// PrintDisks prints each disk of a host with its usage by user. An empty line precedes each disk.
+// It prints nothing if s is nil.
 func PrintDisks(w io.Writer, s *wire.HostStorage, now time.Time, wide bool) error {
 	if s == nil {
 		return nil
@@ -176,7 +178,8 @@ func diskDetails(d wire.Disk) [][2]string {
 	return append(rows, cleanupDetails(d)...)
 }
 
-// cleanupDetails says which job fills a low disk, and which results its host will and will not delete.
+// cleanupDetails returns rows for a disk that is low on space: the job that is filling it, the
+// results that the host may delete to free space, and the results that it keeps.
 func cleanupDetails(d wire.Disk) (rows [][2]string) {
 	c := d.Cleanup
 	if c == nil {

@@ -41,7 +41,9 @@ type Usage struct {
 }
 
 func (e *Usage) Error() string {
-	if strings.Contains(e.Text, textfmt.Step) { // the hint would become part of the last command
+	// Text that ends with a suggested command gets no hint, which would look like part of that
+	// command.
+	if strings.Contains(e.Text, textfmt.Step) {
 		return e.Text
 	}
 	return e.Text + "; " + e.hint()
@@ -107,8 +109,8 @@ type Result struct {
 	RequestID string `json:"request_id"`
 	// Steps is set just before r is encoded; see NextSteps.
 	Steps []Step `json:"steps,omitempty"`
-	// Next contains more steps, each preceded by textfmt.Step. It keeps those whose markers were
-	// removed from Message or Hint.
+	// Next contains additional steps, each preceded by textfmt.Step. It preserves the steps of
+	// Message and Hint after their markers have been removed.
 	Next string `json:"-"`
 	// suggested has general steps for this kind of error, which apply if there are no others.
 	suggested string
@@ -128,7 +130,8 @@ type Result struct {
 	*CopySummary
 }
 
-// Inline returns r as it is encoded, with the steps of each message on the message's line.
+// Inline returns r prepared for encoding: the steps in Message, Hint and Warnings lose their
+// markers and stay on the same line as the text before them.
 func (r Result) Inline() Result {
 	r.Message, r.Hint = textfmt.StepsInline(r.Message), textfmt.StepsInline(r.Hint)
 	r.Warnings = slices.Clone(r.Warnings)
@@ -203,7 +206,7 @@ func Text(err error) string {
 	case errors.As(err, &outage):
 		return outage.Code() + ": " + outage.Message() + ". " + outage.Hint()
 	case errors.As(err, &refusal) && refusal.NeedsVersion != "":
-		return refusal.Message // its code is only an HTTP status
+		return refusal.Message // omit the code, which is only an HTTP status
 	case errors.As(err, &refusal):
 		return refusal.Error()
 	}

@@ -33,11 +33,13 @@ type Fetched struct {
 
 // FetchedVolume describes what a fetch left in an output volume. Its paths start at the project's root.
 type FetchedVolume struct {
-	Path       string   `json:"path"`
-	Large      int      `json:"large,omitempty"` // files that are downloaded only by name
-	LargeBytes int64    `json:"large_bytes,omitempty"`
-	Outdated   []string `json:"outdated,omitempty"` // backups that differ, and files that would change a downloaded checkpoint
-	Replaced   []string `json:"replaced,omitempty"` // earlier downloads that went to the trash
+	Path       string `json:"path"`
+	Large      int    `json:"large,omitempty"` // files that are downloaded only by name
+	LargeBytes int64  `json:"large_bytes,omitempty"`
+	// Outdated lists files that were not downloaded although the local copy is out of date: backups
+	// that differ, and files that would change a downloaded checkpoint.
+	Outdated []string `json:"outdated,omitempty"`
+	Replaced []string `json:"replaced,omitempty"` // earlier downloads that went to the trash
 }
 
 // Diverted is a folder of the results that is not in its place.

@@ -10,7 +10,8 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// Step is a next step in the form for programs. It has a command, a tool call or neither.
+// Step is a suggested next action in machine-readable form. It contains a shell command, an MCP
+// tool call, or neither.
 type Step struct {
 	// Label says what the step does. Without a command or a tool, it is the whole advice.
 	Label string `json:"label"`
@@ -39,7 +40,8 @@ func StepsOf(texts ...string) []Step {
 	return steps
 }
 
-// Marked returns the steps at the end of a message with their markers, or "".
+// Marked returns the steps at the end of a message, including their textfmt.Step markers, or "" if
+// the message has none.
 func Marked(message string) string {
 	_, steps, _ := strings.Cut(message, textfmt.Step)
 	return textfmt.Steps(steps)
@@ -74,7 +76,7 @@ type stepSyntax struct {
 	quoted      *regexp.Regexp
 	placeholder *regexp.Regexp // a word that the reader must replace
 	punctuation *regexp.Regexp // shows that a sentence continues after a command
-	second      *regexp.Regexp // a second labeled command, which shows that the first is part of the label
+	second      *regexp.Regexp // a second "label: command", which shows that the text is prose
 	tool        *regexp.Regexp
 }
 

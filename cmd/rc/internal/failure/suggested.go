@@ -26,7 +26,8 @@ const (
 	showVersion  = "Show which versions need an upgrade: rc version"
 )
 
-// stepsByCode has the steps after rejections and outages. It includes codes of package fsm.
+// stepsByCode maps the code of a rejection or an outage to the steps to suggest. Most of the string
+// literals are rejection codes from package fsm.
 var stepsByCode = map[string][]string{
 	"unknown_device":           {ListDevices},
 	"device_not_found":         {ListDevices},
@@ -58,8 +59,8 @@ var stepsByCode = map[string][]string{
 	wire.CodeOutcomeUnknown:    {"Check your jobs before you retry: rc jobs --mine"},
 }
 
-// listsByVerb has the steps after not_found, by the first word of the command. That code is the same
-// for all kinds of objects.
+// listsByVerb maps the first word of a command to the steps to suggest after not_found. All kinds
+// of objects share that code, so only the command shows which kind to list.
 var listsByVerb = map[string][]string{
 	"service":  {"List the services: rc service list"},
 	"forward":  {ShowQueue, "List the services: rc service list"},

@@ -66,7 +66,8 @@ var Commands = []Entry{
 
 // Flags contains the advice for unknown flags. The first entry that matches applies.
 var Flags = []Entry{
-	// A letter means different things in different tools, so its advice names the meaning.
+	// The same short flag means different things in different tools, so the advice says which
+	// meaning it assumes.
 	{"run", "-q", "for Slurm's QOS, use --priority"},
 	{"run", "-N", "for Slurm's node count, use --hosts"},
 	{"run", "-a", "for Slurm's job arrays, use --each, such as --each i=0-9, and --at-once for the limit after %"},

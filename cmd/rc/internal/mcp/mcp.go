@@ -88,7 +88,9 @@ const maxMessage = 12_000
 // Call calls a tool. It adds to the answer which other jobs of this client are running. progress
 // receives what the tool waits for. Errors contain the next step.
 func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, func(string)) (*Answer, error), in In, progress func(string)) (*Answer, error) {
-	masked := t.secrets.mask.Text // hosts mask only stored output, and not files or the jobs of others
+	// Hosts mask a job's secrets only in its stored logs, not in files or in other jobs' logs, so
+	// mask every answer here.
+	masked := t.secrets.mask.Text
 	if t.err != nil {
 		failed := errorFor(t.err, masked)
 		failed.answer.Message = textfmt.Line(advice(t.err)) + ". Then restart this MCP server"
@@ -130,7 +132,7 @@ func layOut(message string) string {
 	return textfmt.Lines(strings.Join(lines, "\n"))
 }
 
-// statusStep follows an error about an object that does not exist.
+// statusStep is the step to suggest after an error about an object that does not exist.
 const statusStep = "List the devices and your jobs: status {}"
 
 // callError is the error of a call, with its structured form.
@@ -143,7 +145,8 @@ func errorFor(err error, masked func(string) string) *callError {
 	f := failure.Of(err)
 	steps := failure.StepsOf(f.Message, f.Hint)
 	switch failure.CodeOf(err) {
-	case failure.ExitUsage: // the help of the command line does not describe the tools
+	// Do not suggest rc's --help, which describes the command line rather than the tools.
+	case failure.ExitUsage:
 	case failure.ExitNotFound:
 		steps = failure.StepsOf(f.Message, textfmt.Steps(statusStep))
 	default:

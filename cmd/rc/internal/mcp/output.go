@@ -130,7 +130,8 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	return a, nil
 }
 
-// addSentence appends a sentence that begins with ". ", or "". After a step, it starts a new line.
+// addSentence appends sentence, which must be empty or begin with ". ", to message. If message ends
+// with a step, the sentence goes on a new line, so that it does not become part of the step.
 func addSentence(message, sentence string) string {
 	lastLine := message[strings.LastIndex(message, "\n")+1:]
 	if sentence != "" && strings.Contains(lastLine, textfmt.Step) {

@@ -123,7 +123,7 @@ func errAbsent(name string) error {
 // connect returns the cluster as rc finds it: with the login of the user, else with the token of the job.
 func (c *Call) connect() (job.Cluster, error) { return c.connectFor(false) }
 
-// connectFor is connect with config.Config.Follows.
+// connectFor is like connect, but sets config.Config.Follows to follows.
 func (c *Call) connectFor(follows bool) (job.Cluster, error) {
 	conf := config.Load(c.Context, c.getenv, c.Stderr)
 	conf.Follows = follows

@@ -6,8 +6,9 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// LayOut returns a message as it is printed to w. Alternative steps always have their own lines. A
-// single step has one only on a terminal, whose edge would otherwise break the command.
+// LayOut formats a message for printing to w. Alternative steps each go on their own line. A single
+// step goes on its own line only on a terminal, where line wrapping would otherwise split the
+// command.
 func LayOut(w io.Writer, message string) string {
 	if textfmt.HasAlternatives(message) || OnTerminal(w) {
 		return textfmt.StepsBelow(message)
