@@ -127,7 +127,8 @@ func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory,
 	})
 }
 
-// indexOrTime splits the value of --since or --until. If it is no log index, the index is none.
+// indexOrTime interprets the value of --since or --until as either a Raft log index or a time. For
+// an index, timeText is "". Otherwise, it returns none and the unchanged value.
 func indexOrTime(value string, none uint64) (index uint64, timeText string) {
 	if index, err := strconv.ParseUint(value, 10, 64); err == nil {
 		return index, ""

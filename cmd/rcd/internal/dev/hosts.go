@@ -55,7 +55,8 @@ func (p plan) notReady(devices []wire.DeviceView) (names []string) {
 	return names
 }
 
-// leftOutNotice omits --yes, so that its command first lists the host's volumes and results.
+// leftOutNotice returns the notice about a host from an earlier run that was not started. The
+// suggested command omits --yes, so that it first lists the host's volumes and results.
 func leftOutNotice(host string) string {
 	return "rcd dev: host " + host + " from an earlier run was not started; increase --hosts to use it. " +
 		"To remove it, first review what would be lost: rc retire --host " + host

@@ -19,8 +19,8 @@ func temporaryParents() []string {
 	return parents
 }
 
-// makeTemporary creates a directory in the first writable parent that suits environments, or else in
-// the first parent.
+// makeTemporary creates a temporary directory in the first writable parent for which suits returns
+// true. If there is none, it uses the first parent.
 func makeTemporary(parents []string, suits func(dir string) bool) (string, error) {
 	for _, parent := range parents {
 		if !suits(parent) {

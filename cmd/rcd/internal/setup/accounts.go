@@ -21,8 +21,9 @@ import (
 	"rcd/internal/yamlconf"
 )
 
-// TryAccounts returns why no job could run with run_as: per-user. If the cause is the directory for home
-// directories, it returns that directory too.
+// TryAccounts checks whether jobs can run with run_as: per-user, and returns an error if they
+// cannot. base is the directory in which home directories are created, or "" if the check did not
+// get that far.
 func TryAccounts(ctx context.Context) (base string, err error) {
 	accounts, err := (&config.Config{RunAs: config.RunAsPerUser}).Accounts()
 	as := accounts[config.RunAsPerUser]
@@ -59,9 +60,10 @@ func Sharing(ctx context.Context, dir string) string {
 	return ""
 }
 
-// chooseAccounts returns an error with the choices if jobs could not run in the accounts that the agent would
-// use. It changes nothing. Only the administrator may choose submitter, because a token then reaches its
-// owner's files.
+// chooseAccounts checks that jobs can run under the run_as setting that the agent would use, and
+// otherwise returns an error that lists the alternatives. It changes nothing on the machine. It
+// never falls back to run_as: submitter. That must be the administrator's decision, because a token
+// then gives access to its owner's files.
 func (s *setup) chooseAccounts(ctx context.Context) error {
 	if !s.hasDevices {
 		return nil
@@ -141,7 +143,8 @@ func (s *setup) command(runAs string) string {
 	return "sudo " + textfmt.ShellWord(s.Self) + s.arguments(runAs)
 }
 
-// arguments returns those of this run, each after a space. An empty runAs is omitted.
+// arguments returns the command-line arguments of this run, each preceded by a space, with runAs as
+// the value of --run-as. It omits that flag if runAs is empty.
 func (s *setup) arguments(runAs string) string {
 	line := " init"
 	for _, flag := range [][2]string{{"--run-as", runAs}, {"--advertise", s.Advertise}, {"--rack", s.Rack}} {
@@ -173,7 +176,9 @@ func (s *setup) directoryAdvice() string {
 		"use bin/rcd of a release, or install gcc and run ./scripts/build", s.SudoUser)
 }
 
-// mentionOwnAccounts warns in a lab whose people probably expect jobs to run in their own accounts.
+// mentionOwnAccounts warns that jobs run in separate accounts if the sudo user has a shared home
+// directory or a directory service account. Users at such a site probably expect jobs to run in
+// their own accounts.
 func (s *setup) mentionOwnAccounts(ctx context.Context) {
 	person, err := s.LookupUser(s.SudoUser)
 	if err != nil {
@@ -192,7 +197,8 @@ func (s *setup) mentionOwnAccounts(ctx context.Context) {
 		"which lets a token reach its owner's files, write \"run_as: submitter\" in %s, and run: sudo systemctl restart %s", sign, agentFile, agentUnit)
 }
 
-// replaceRunAs applies --run-as to an existing configuration, with which no job could run.
+// replaceRunAs writes the value of --run-as to an existing agent configuration, if chooseAccounts
+// found that no job could run with the current setting.
 func (s *setup) replaceRunAs(ctx context.Context) error {
 	if !s.replacesRunAs {
 		return nil

@@ -55,7 +55,7 @@ func TestSharedHomesStopTheSetupUntilTheAdministratorChooses(t *testing.T) {
 		t.Errorf("got the choices %q, want %q", got, want)
 	}
 	o.RunAs = "submitter"
-	b.succeeds(o) // the code has kept its only use
+	b.succeeds(o) // the failed run did not consume the single-use join code
 	b.contains(agentFile, "run_as: submitter\ndevices: auto\nrack: r1\n")
 	b.unchanged(func() { b.succeeds(Options{}) })
 }

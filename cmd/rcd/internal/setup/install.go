@@ -35,8 +35,9 @@ func (s *setup) isPackaged() bool {
 	return exists(s.path("/usr/bin/rcd")) && exists(s.path("/usr/lib/systemd/system", controllerUnit+".service"))
 }
 
-// OwnPath returns a path of this program, which was started as typed. The path is relative if root can reach the
-// program only from the working directory, as below a private home directory on NFS with root squash.
+// OwnPath returns the path of this program. typed is the name with which it was invoked. The result
+// is relative if root can reach the program only from the working directory, for example inside a
+// private home directory on NFS with root squash.
 func OwnPath(typed string) (string, error) {
 	path, err := os.Executable()
 	if err != nil {
@@ -82,7 +83,8 @@ func (s *setup) installPrograms(ctx context.Context) error {
 		s.warnf("%s is a different version or build (%s) than this one (%s), and stays in use; %s",
 			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version, s.replacement(rcd, version))
 		s.rcd = s.Self
-		if !filepath.IsAbs(s.Self) { // Exec changes the directory
+		// A relative path would not work, because Exec changes the working directory.
+		if !filepath.IsAbs(s.Self) {
 			s.rcd = fmt.Sprintf("/proc/%d/exe", os.Getpid())
 		}
 	}

@@ -49,7 +49,7 @@ type setup struct {
 	joining    joining   // zero if there is no code to use
 	invitation pki.Invitation
 
-	isController  bool // or will be
+	isController  bool // the machine is or will become a controller
 	isFirst       bool // its controller has not joined with a code
 	isHost        bool // it has the credentials of an agent
 	hasDevices    bool
