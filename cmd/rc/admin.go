@@ -156,7 +156,8 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.warnLines(admin.DrainedVolumeLines(a.volumesOn(c, hosts, inventoryTimeout))) // the wait can take days
+	// Warn before waiting, because the wait can take days.
+	a.warnLines(admin.DrainedVolumeLines(a.volumesOn(c, hosts, inventoryTimeout)))
 	var since client.Since
 	printed := ""
 	for {
@@ -228,7 +229,8 @@ func (v *retireCmd) Run(a *app, c *client.Client) error {
 	host, leaves := v.Host, true
 	if host == "" {
 		var err error
-		if host, leaves, err = admin.HostOfLastDevice(a.ctx, c, v.Device); failure.IsOverload(err) { // the retirement reports other errors
+		// Errors other than an overload are left for the retire request to report.
+		if host, leaves, err = admin.HostOfLastDevice(a.ctx, c, v.Device); failure.IsOverload(err) {
 			return err
 		}
 	}

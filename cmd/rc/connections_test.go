@@ -30,7 +30,8 @@ type countingController struct {
 	*httptest.Server
 	tokenName string
 	checks    atomic.Int32 // health checks
-	// beforeEnd, if not nil, makes the job run at first. It is called before its end is reported.
+	// beforeEnd, if not nil, makes the job appear as running at first. The controller calls it
+	// before reporting that the job has ended.
 	beforeEnd func()
 	started   atomic.Bool
 

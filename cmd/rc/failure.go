@@ -120,8 +120,9 @@ func (a *app) givenContext() string {
 	return ""
 }
 
-// commandWithFlags returns the command with the names of its own flags that were given, such as
-// "rc volume list --all". It omits the output format, and values, which can be long or secret.
+// commandWithFlags returns the command and the names of the command-specific flags that the user
+// gave, such as "rc volume list --all". It omits --output. It also omits flag values, which can be
+// long or secret.
 func (a *app) commandWithFlags() string {
 	words := []string{"rc"}
 	for _, p := range a.line.Path {

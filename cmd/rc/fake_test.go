@@ -65,7 +65,7 @@ type controller struct {
 	// without a response, shown that of reads of lists, beats that of heartbeats.
 	hanging, looks, views, muted, shown, beats int
 	polls                                      int  // number of reads of the device list
-	upgraded                                   bool // see the command upgrade of scripts
+	upgraded                                   bool // set by the script command "upgrade"
 	leaderless                                 bool // see the command leaderless of scripts
 	admin                                      bool // the token is that of an administrator, and c1 is the only controller
 }

@@ -230,7 +230,7 @@ const fetchConnections = 3
 
 // prepareFetch keeps connections to the leader open while a job runs, so that fetchAtEnd needs no
 // handshakes. It also looks up the user's identity, which is then cached. It ignores errors,
-// because the fetch repeats a failed lookup and reports them.
+// because the fetch repeats a failed lookup and reports any error itself.
 func (a *app) prepareFetch(volumes model.Volumes) (stop func()) {
 	if !a.fetches {
 		return func() {}

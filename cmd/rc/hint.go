@@ -45,7 +45,8 @@ func (r *runner) hint() {
 	r.app.hint(text)
 }
 
-// hintAfterWait prints the hint for the jobs that have failed, or else diagnosis.UnusedGPUHint.
+// hintAfterWait prints a hint about the failed jobs. If there is no such hint, it reports the first
+// job that did not use its GPU.
 func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 	var failed []*wire.Job
 	for _, view := range views {
@@ -62,7 +63,8 @@ func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 	}
 }
 
-// hintForService prints diagnosis.Finder.FailureHint for the last job of a service that has not started.
+// hintForService prints a hint about why the latest job of a service failed. Call it when the
+// service has failed to start.
 func (a *app) hintForService(c *client.Client, s *wire.Service) {
 	if s.Job == "" {
 		return

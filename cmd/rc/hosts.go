@@ -37,8 +37,8 @@ func (v *hostsCmd) Run(a *app, c *client.Client) error {
 // storageTimeout limits how long a list of hosts waits for their disks.
 const storageTimeout = 3 * time.Second
 
-// storage returns the disks of a host, or of all hosts for "". It returns nil after an error, as from an older
-// controller, because the hosts are worth showing without their disks.
+// storage returns the disks of a host, or of all hosts if host is "". It returns nil after an
+// error, for example from an older controller, because the host list is useful even without disks.
 func (a *app) storage(c *client.Client, host string) *wire.Storage {
 	ctx, cancel := context.WithTimeout(a.ctx, storageTimeout)
 	defer cancel()

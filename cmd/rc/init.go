@@ -62,7 +62,7 @@ func (a *app) warnOfEnvironments(place *project.Place) {
 	}
 	for _, e := range place.Tree.Entries {
 		if dir, found := strings.CutSuffix(e.Path, "/pyvenv.cfg"); found {
-			// The directory may also contain the user's code.
+			// Exclude only site-packages, because the directory may also contain the user's code.
 			exclude := mirror.AppendCommand(place.Tree.Dir, worktree.Pattern(dir+"/")+"**/site-packages/")
 			a.logf("%q has a virtual environment, which works only on this machine. "+textfmt.Step+"Exclude its packages: %s", dir, exclude)
 		}

@@ -299,7 +299,8 @@ func newParser(c *cli, word string, stdout, stderr io.Writer) (*kong.Kong, error
 	return kong.New(c, options...)
 }
 
-// follows reports whether the command lasts as long as a job, a hold or a watch.
+// follows reports whether the command keeps running to follow a job or a hold, or to watch for
+// changes; see config.Config.Follows.
 func (a *app) follows() bool {
 	switch a.verb {
 	case "run", "again", "hold", "exec":

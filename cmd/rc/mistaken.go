@@ -78,7 +78,8 @@ func (a *app) explainArguments(err error) error {
 	}
 	text := a.nameAdvice()
 	if value, found := a.afterShortDevice(); found && a.verb == "run" && a.command == nil && !strings.Contains(value, ":") {
-		text = textfmt.StepsInline(err.Error()) + "; " + detachAdvice // the error can have another cause
+		// Keep the original error, because the advice is only a guess at its cause.
+		text = textfmt.StepsInline(err.Error()) + "; " + detachAdvice
 	}
 	if text == "" {
 		return err
@@ -111,7 +112,7 @@ func (a *app) nameAdvice() string {
 	text := fmt.Sprintf("%q is the name of a job, not an ID. ", name)
 	list := textfmt.Step + "List them: rc jobs --name " + textfmt.ShellWord(name)
 	if !slices.Contains([]string{"logs", "describe", "why", "files", "fetch", "wait"}, a.verb) {
-		return text + list // the user chooses which job to change
+		return text + list // do not guess which job to modify
 	}
 	args := slices.Clone(a.args)
 	if at := slices.Index(args[1:], name); at >= 0 {

@@ -75,7 +75,8 @@ func (o *outcome) warn(text string) {
 	o.warnings = append(o.warnings, text)
 }
 
-// addSteps keeps the steps of a message, which later messages do not replace.
+// addSteps saves the suggested steps of a message for the final result. The steps of successive
+// messages accumulate.
 func (o *outcome) addSteps(message string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

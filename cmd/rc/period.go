@@ -17,7 +17,8 @@ type period struct {
 	until time.Time // exclusive; zero: no end
 }
 
-// parsePeriod resolves local times. follow is the value of -f.
+// parsePeriod parses the values of --since and --until, interpreting times in the local time zone.
+// follow is the value of -f, which cannot be combined with --until.
 func parsePeriod(since, until string, follow bool) (period, error) {
 	if follow && until != "" {
 		return period{}, &failure.Usage{Text: "-f and --until cannot be used together; omit one of them"}
@@ -40,7 +41,8 @@ func isIndex(text string) bool {
 	return err == nil
 }
 
-// isAfter reports whether the period has ended by a time in RFC 3339. An unknown time is not after it.
+// isAfter reports whether text, an RFC 3339 time, is at or after the end of the period. It returns
+// false if text is invalid or the period has no end.
 func (p period) isAfter(text string) bool {
 	at, err := time.Parse(time.RFC3339, text)
 	return err == nil && !p.until.IsZero() && !at.Before(p.until)
@@ -51,8 +53,9 @@ func (p period) gapsIn(gaps []wire.LogGap) []wire.LogGap {
 	return slices.DeleteFunc(gaps, func(g wire.LogGap) bool { return g.From != nil && !p.until.IsZero() && !g.From.Before(p.until) })
 }
 
-// cutPage removes the items for which isAfter is true. passed reports that later pages need not be
-// read. One late item does not show that, because a clock correction can turn the times back.
+// cutPage removes the items for which isAfter is true. passed is true if that removed the whole
+// page, in which case later pages need not be read. A single late item is not enough, because
+// timestamps can go backward after a clock correction.
 func cutPage[T any](page []T, isAfter func(T) bool) (kept []T, passed bool) {
 	kept = slices.DeleteFunc(page, isAfter)
 	return kept, len(page) > 0 && len(kept) == 0

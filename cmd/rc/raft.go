@@ -112,7 +112,8 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	o := client.LogOptions{Since: p.since, N: v.N, Job: v.Job, Device: v.Device, Host: v.Host, Kind: v.Kind}
-	v.All = v.All || (v.Since != "" && v.Until != "") // -n does not shorten a period
+	// With both --since and --until, show the whole period regardless of -n.
+	v.All = v.All || (v.Since != "" && v.Until != "")
 	if v.All {
 		o.Since, o.N = cmp.Or(o.Since, "1"), followN
 	}

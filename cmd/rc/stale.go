@@ -44,8 +44,9 @@ func errStaleFollow(flag string) error {
 	return &failure.Usage{Text: "--stale shows the state once; omit " + flag}
 }
 
-// explainNewerContacts explains a last contact that is newer than the stale state. Agents keep
-// contacting every controller while they look for a leader, so such a contact is real.
+// explainNewerContacts prints a note if a host's last contact is more recent than the stale state
+// in the rest of the table. That is not an error: agents keep contacting every controller while
+// they look for a leader.
 func (a *app) explainNewerContacts(hosts []wire.Host) {
 	out, ok := a.stdout.(*table.Output)
 	if !ok || out.Stale == nil {

@@ -20,8 +20,9 @@ import (
 const (
 	// inventoryTimeout exceeds the 3 s that the leader waits for a host.
 	inventoryTimeout = 5 * time.Second
-	// revokedInventoryTimeout is shorter, because rc kill usually follows an urgent revocation. A host
-	// needs up to 0.5 s to measure its volumes.
+	// revokedInventoryTimeout applies after a token is revoked. It is shorter, because the
+	// administrator usually needs to run rc kill next. It still allows for the 0.5 s that a host
+	// may need to measure its volumes.
 	revokedInventoryTimeout = 1500 * time.Millisecond
 )
 
@@ -40,7 +41,7 @@ func (a *app) inventory(c *client.Client, host string, timeout time.Duration) ([
 	case ctx.Err() != nil:
 		return nil, errors.New("the cluster did not list them in time")
 	case errors.Is(err, client.ErrNotFound), failure.HasCode(err, "http_404"), failure.HasCode(err, "http_405"):
-		// The cluster lacks either the host or the route.
+		// Either the host does not exist, or the controller is too old to have this endpoint.
 	default:
 		return nil, err
 	}
