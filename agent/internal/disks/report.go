@@ -29,7 +29,8 @@ func (r *Reporter) Report() *wire.StorageReport {
 	return r.last
 }
 
-// disks describes each file system once, however many places and mounts it has. The caller holds mu.
+// disks returns one entry per file system, even if several places or mounts share it. The caller
+// holds mu.
 func (r *Reporter) disks() (disks []wire.Disk) {
 	places := slices.SortedFunc(maps.Values(r.places), func(a, b *place) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.mountPoint(), b.mountPoint()), cmp.Compare(a.Dir, b.Dir))
@@ -67,7 +68,8 @@ func (p *place) mountPoint() string {
 	return cmp.Or(p.disk.Mount.Point, "/")
 }
 
-// freeShare orders disks by how much they need attention.
+// freeShare returns the fraction of a disk that is free. It returns 0 for a disk that is low on
+// space or unmeasured, so that such disks sort first.
 func freeShare(d wire.Disk) float64 {
 	if d.Space == nil || d.Space.Low {
 		return 0
@@ -106,7 +108,8 @@ func (r *Reporter) diskOf(places []*place) wire.Disk {
 			}
 		}
 	}
-	holdsVolumes := false // also before the place of a new volume has been measured
+	// A new volume can appear in the survey before its disk has been added as a place.
+	holdsVolumes := false
 	for _, v := range r.usage.volumes {
 		if devices[v.Device] {
 			add(v.StorageUse)
@@ -125,7 +128,8 @@ func (r *Reporter) diskOf(places []*place) wire.Disk {
 	return d
 }
 
-// largest returns the largest users, followed by one entry for the rest.
+// largest returns the wire.MaxDiskUsers users who use the most space, followed by one entry that
+// sums up any others.
 func largest(users map[string]wire.StorageUse) []wire.StorageUse {
 	all := slices.SortedFunc(maps.Values(users), wire.CompareStorageUse)
 	if len(all) <= wire.MaxDiskUsers {

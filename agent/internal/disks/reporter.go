@@ -17,18 +17,20 @@ import (
 const (
 	// tick is how often Run looks for work, and measures the free space of local disks.
 	tick = 2 * time.Second
-	// shareEvery is the pause between two measurements of a share, which every host may mount.
+	// shareEvery is the pause between two measurements of a network share. It is longer than tick
+	// because every host in the cluster may be measuring the same share.
 	shareEvery = 30 * time.Second
 	// usageEvery is the pause between two surveys of the usage. A survey also starts when a disk becomes
 	// low, or when its free space has changed by 1/changeShare of its size.
 	usageEvery  = time.Minute
 	changeShare = 100
-	// pauseFactor is how many times longer than a measurement or a survey the pause after it is at least, up
-	// to usageEvery. That keeps a host with hundreds of file systems or many job directories from spinning.
+	// pauseFactor sets the minimum pause after a measurement or survey, as a multiple of its
+	// duration and capped at usageEvery. This keeps a host with hundreds of file systems or many job
+	// directories from measuring continuously.
 	pauseFactor = 20
 )
 
-// Host is what a Reporter needs from the agent. Only Copes must not block.
+// Host is what a Reporter needs from the agent. All methods except Copes may block.
 type Host interface {
 	// Measure is fileserver.Monitor.Measure.
 	Measure(ctx context.Context, r fileserver.Request) (fileserver.Finding, *fileserver.Disk)
@@ -53,21 +55,21 @@ type Place struct {
 // place is a Place with its last measurement.
 type place struct {
 	Place
-	rank    int       // its position among the fixed places, whose directories need not exist; otherwise len(fixed)
+	rank    int       // index among the fixed places (see New), which need not exist; else Reporter.fixed
 	expires time.Time // zero unless it comes from Watch
 
 	measuring bool
 	next      time.Time
 	disk      *fileserver.Disk // the last successful measurement; nil if there is no disk to report
 	hangs     string           // the mount point, while the file system does not respond
-	device    uint64           // that of disk, but kept while an automount is skipped
+	device    uint64           // disk.Device, retained while an idle automount is skipped
 
 	// surveyedFree and surveyedLow describe the disk when the last finished survey began.
 	surveyed, surveyedLow bool
 	surveyedFree          int64
 }
 
-// survey is the usage at one time.
+// survey is a snapshot of the space that job directories and volumes use.
 type survey struct {
 	jobs     map[string][]wire.StorageUse // by Place.Dir; nil before the first survey
 	volumes  []inventory.Use
@@ -141,7 +143,8 @@ func (r *Reporter) startMeasurements(ctx context.Context, work *sync.WaitGroup) 
 			continue
 		}
 		p.measuring = true
-		// A low share stays mounted, because its alarm would end as soon as no host reports it.
+		// Keep measuring a share that is low on space, even though that keeps it mounted. Its alarm
+		// would clear as soon as no host reported it.
 		mayUnmount := p.rank >= r.fixed && !r.isLow(p)
 		request := fileserver.Request{User: p.User, Path: p.Dir, Background: mayUnmount}
 		work.Go(func() {
@@ -154,7 +157,7 @@ func (r *Reporter) startMeasurements(ctx context.Context, work *sync.WaitGroup) 
 	}
 }
 
-// record stores the result of a measurement that began at a time.
+// record stores the result of a measurement that started at began, and schedules the next one.
 func (p *place) record(found fileserver.Finding, disk *fileserver.Disk, isFixed bool, began time.Time) {
 	p.measuring, p.hangs = false, ""
 	switch {
@@ -176,8 +179,9 @@ func (p *place) record(found fileserver.Finding, disk *fileserver.Disk, isFixed 
 	p.next = began.Add(pause)
 }
 
-// isLow reports whether a place is below the warning threshold. The host itself keeps the disk with job
-// directories near that threshold, which is no cause for a warning while replaceable data remains.
+// isLow reports whether a place's free space is below the warning threshold. Eviction normally
+// keeps the disk with the job directories close to that threshold, so that disk counts as low only
+// if evicting replaceable data can no longer free enough space.
 func (r *Reporter) isLow(p *place) bool {
 	return p.disk != nil && !p.disk.Free.Covers(p.disk.Comfortable()) && !r.host.Copes(p.disk.Device)
 }

@@ -29,7 +29,7 @@ const (
 	watchFor   = 7 * 24 * time.Hour
 )
 
-// savedWatch is a watched directory in the file of RestoreWatched.
+// savedWatch is the stored form of a watched directory; see RestoreWatched.
 type savedWatch struct {
 	Dir       string     `json:"dir"`
 	Submitter string     `json:"submitter"`
@@ -45,7 +45,8 @@ func (r *Reporter) Watch(p Place) {
 	r.unsaved = true
 }
 
-// watch keeps one place for each user of a directory. The caller holds mu.
+// watch adds or renews a watched directory. Each submitter gets a separate place, even for the same
+// directory. The caller holds mu.
 func (r *Reporter) watch(p Place, expires time.Time) {
 	watched := r.setPlace(fmt.Sprintf("watched %q %s", p.Submitter, p.Dir), p)
 	watched.expires = expires

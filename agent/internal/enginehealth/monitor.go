@@ -88,11 +88,11 @@ type Monitor struct {
 	trying sync.Mutex // held during a trial; locked before mu
 
 	mu       sync.Mutex       // guards the fields below
-	name     string           // of the last engine that has responded; "": the host has none
-	searched time.Time        // the last search
-	down     *engineFault     // it does not respond
-	broken   *engineFault     // it starts no trial container
-	proven   bool             // it has started a trial container
+	name     string           // the last engine that responded, or "" if the host has none
+	searched time.Time        // when the monitor last searched for an engine
+	down     *engineFault     // set while the engine does not respond
+	broken   *engineFault     // set while the engine cannot start a trial container
+	proven   bool             // the engine has started a trial container
 	engine   container.Engine // the one that name describes
 	storage  string           // see StorageDir
 }
@@ -279,8 +279,9 @@ func (m *Monitor) Examine(image string, devices []string) (imageIsCause bool) {
 	return m.checkEngine(engine, devices) == nil
 }
 
-// StorageDir returns the directory in which the engine stores images and containers, or "" if that is not
-// known. Until an engine has told it, each call asks again and can take as long as a search.
+// StorageDir returns the directory in which the engine stores images and containers, or "" if it is
+// unknown. The result is cached. Until the engine has reported a directory, each call queries the
+// engine and can block for up to engineTimeout.
 func (m *Monitor) StorageDir(ctx context.Context) string {
 	m.mu.Lock()
 	engine, dir, responds := m.engine, m.storage, m.name != "" && m.down == nil

@@ -21,8 +21,8 @@ func (m *Monitor) NoteJob() {
 	m.lastJob = time.Now()
 }
 
-// noteMeasurement records that the agent keeps a file system mounted, so that background requests
-// have no reason to avoid it.
+// noteMeasurement records that the agent has measured the file system at a mount point. Such
+// measurements keep it mounted anyway, so background requests need not avoid it.
 func (m *Monitor) noteMeasurement(point string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -56,7 +56,8 @@ func TestBackgroundWorkLetsAutomountsExpire(t *testing.T) {
 		wantMeasured(true, "automatic/out")
 		h.want("auto/ann/out", Usable)
 
-		// While a low share is measured anyway, its volumes are listed too.
+		// A foreground measurement, as for a share that is low on space, also permits background
+		// accesses.
 		h.Measure(t.Context(), Request{Path: h.path("auto/ann")})
 		wantMeasured(true, "auto/ann/out")
 		time.Sleep(idleAfter + time.Minute)

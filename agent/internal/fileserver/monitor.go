@@ -71,7 +71,8 @@ type watch struct {
 	Request
 	found  Finding
 	needed time.Time
-	// first and last are set for the directory of a volume.
+	// first and last identify the earliest and the latest job that was refused because of this
+	// directory. They are set only for a volume.
 	first, last model.JobVolume
 }
 
@@ -129,7 +130,8 @@ func (m *Monitor) Check(ctx context.Context, r Request) (Finding, error) {
 	return found, err
 }
 
-// Unmounted returns the points on local disks at which a file system may be missing. It accesses none of them.
+// Unmounted returns the mount points on local disks where a file system is listed in /etc/fstab or
+// otherwise expected, but is not mounted. It does not access the mount points.
 func (m *Monitor) Unmounted() volumedir.Unmounted {
 	points := volumedir.Unmounted{}
 	m.mu.Lock()
@@ -146,8 +148,8 @@ func (m *Monitor) Unmounted() volumedir.Unmounted {
 	return points
 }
 
-// Suspect notes a volume of a job that the host has refused. If the next check confirms that its
-// directory is unusable, the volume is reported until that changes.
+// Suspect starts watching a volume of a job that the host has refused. If the next check finds the
+// volume's directory unusable, the monitor reports the volume until the directory is usable again.
 func (m *Monitor) Suspect(r Request, volume model.JobVolume) {
 	key := watchKey{path: r.Path, isVolume: true}
 	if r.User != nil {

@@ -21,8 +21,9 @@ import (
 const (
 	// maxLinks is the kernel's limit for the symbolic links in a path.
 	maxLinks = 40
-	// automountMemory is how long an automount that has timed out counts as a share. The automounter
-	// then reports a missing directory for a minute, before it tries again.
+	// automountMemory is how long a path is still treated as a mount point after its automount has
+	// timed out. After a timeout, the automounter reports the directory as missing for a minute
+	// before it tries again, which would otherwise hide the dead server.
 	automountMemory = 5 * time.Minute
 )
 
@@ -42,7 +43,7 @@ type probe struct {
 	*Monitor
 	Request
 	ctx    context.Context
-	result chan Finding // the first one counts
+	result chan Finding // only the first result is delivered; see finish
 	table  mounttable.Table
 	fstab  map[string]bool
 	mount  mounttable.Mount // of the element that is being examined
@@ -61,10 +62,10 @@ func (m *Monitor) run(ctx context.Context, p *probe) (Finding, error) {
 	defer cancel()
 	p.Monitor, p.ctx, p.result = m, ctx, make(chan Finding, 1)
 	go func() {
-		p.table, _ = m.readTable() // without it, each path counts as a share of its own
+		p.table, _ = m.readTable() // on failure, each path is treated as a separate share
 		p.fstab = m.readFstab()
 		found := Finding{State: Unusable}
-		_ = p.User.Do(func() error { // the start of the job reports an unusable account
+		_ = p.User.Do(func() error { // an unusable account is reported when the job starts
 			found = p.examine()
 			return nil
 		})
@@ -162,7 +163,7 @@ func (p *probe) enter(entry string) (target string, err error) {
 	isMountPoint := p.mount.Point == entry
 	err = p.call(entry, func() error {
 		if isMountPoint && !p.mount.IsLocal() {
-			// Unlike the attributes of a file, this is never answered from a cache.
+			// statfs always reaches the server, whereas lstat can be answered from a cache.
 			if err := p.statfs(entry); isServerError(err) {
 				return err
 			}
@@ -195,14 +196,15 @@ func (p *probe) automount(entry string) error {
 			_, errListed := os.Lstat(entry) // does not mount an entry that the automounter lists
 			isListed = errListed == nil
 		}
-		if time.Since(began) >= Timeout { // here, because the next probe must already know it
+		// Record this before call releases the share, so that the next probe already sees it.
+		if time.Since(began) >= Timeout {
 			p.expect(entry, automountMemory)
 		}
 		return err
 	})
 	switch {
 	case err == nil:
-		p.table, _ = p.readTable() // see Monitor.probe
+		p.table, _ = p.readTable() // see Monitor.run for the effect of a failure
 		p.mount = p.table.Containing(entry)
 	case errors.Is(err, fs.ErrPermission):
 	case isListed, p.isExpected(entry):
@@ -211,8 +213,10 @@ func (p *probe) automount(entry string) error {
 	return err
 }
 
-// lacksMount reports whether a file system belongs at an entry of a local disk. Files in a directory
-// that was only mounted at times show that it is now used without the mount.
+// lacksMount reports whether a file system should be mounted at entry, a directory on a local disk.
+// That is always true for a mount that /etc/fstab makes automatically. For a manual or previously
+// seen mount, the directory must also be empty: files in it suggest that it is deliberately used
+// without the mount.
 func (p *probe) lacksMount(entry string) bool {
 	automatic, isListed := p.fstab[entry]
 	if automatic {
@@ -235,8 +239,9 @@ func (m *Monitor) isExpected(point string) bool {
 	return time.Now().Before(m.expected[point])
 }
 
-// call runs f, which accesses a path in p.mount, as the only access to that share. If f hangs, the
-// probe has its result after the timeout, and later calls for the share fail until f returns.
+// call runs f, which accesses a path in p.mount, while no other access to that share is in
+// progress. If f hangs, the probe reports the share as unresponsive after Timeout, and later calls
+// for the share fail until f returns.
 func (p *probe) call(path string, f func() error) error {
 	share := p.mount.Device
 	if share == "" || p.mount.IsLocal() || p.mount.IsAutomounter() {

@@ -54,7 +54,8 @@ func (inv *Inventory) currentSizesOf(ctx context.Context, account string, l list
 		if v.Disk != "" && !SharesSpace(disk, l.devices[v.Disk], l.disks[v.Disk].FreeBytes) {
 			continue
 		}
-		// Repeat only quick walks at once. A slow one would not finish in time anyway.
+		// Bypass the cache only for volumes that are quick to walk. A slow walk would not finish in
+		// time anyway.
 		m, done := inv.measureAgain(account, l.home, l.found[i], sizesWithin)
 		sizes = append(sizes, CurrentSize{User: v.Owner})
 		entries = append(entries, m)
@@ -71,8 +72,9 @@ func (inv *Inventory) currentSizesOf(ctx context.Context, account string, l list
 	return sizes
 }
 
-// SharesSpace reports whether a device takes its space from disk. Each btrfs subvolume and ZFS dataset
-// has its own device number, with the major number 0, but those of one pool report the same free space.
+// SharesSpace reports whether a device, which has freeBytes free, draws on the same storage as
+// disk. Each btrfs subvolume and ZFS dataset has its own device number, with major number 0. Those
+// in the same pool are recognized by reporting nearly the same free space.
 func SharesSpace(disk room.Disk, device uint64, freeBytes int64) bool {
 	const toleranceShare = 100 // the two measurements are not simultaneous
 	if device == disk.Device {

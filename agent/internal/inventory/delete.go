@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// failureKept is how long a failed deletion waits for its client, which repeats the request immediately.
+// failureKept is how long the error of a failed deletion is kept for the client to collect. It can
+// be short, because a waiting client repeats its request immediately.
 const failureKept = 30 * time.Second
 
 // deletion is a running deletion, or a failed one that no request has reported.

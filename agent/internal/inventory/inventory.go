@@ -46,8 +46,9 @@ type Account struct {
 	Find func() (*Home, error)
 	// FindInBackground, if set, replaces Find in Usage. It fails rather than mount a file system.
 	FindInBackground func() (*Home, error)
-	// UserOf returns the user who is responsible for the account's directory rc-volumes/NAME, since a
-	// job can create one with any name. It is nil if users share the account, so that only NAME tells.
+	// UserOf returns the rc user who is responsible for the account's directory rc-volumes/NAME.
+	// NAME alone is unreliable, because a job can create a directory with any name. UserOf is nil
+	// if users share the account, in which case NAME is the only evidence.
 	UserOf func(name string) string
 }
 
@@ -181,7 +182,7 @@ var stateWords = map[volumedir.Kind]string{
 
 func stateWord(home Home, s volumedir.Stored) string {
 	if s.Kind == volumedir.Retired {
-		// With a damaged marker, nothing shows that the move has finished.
+		// If the marker is damaged, assume that the move is unfinished.
 		marker, err := volumedir.ReadMarker(volumedir.Resolve(home.Dir, s.Volume))
 		if isSource := marker != nil && marker.Pending && marker.Retired == path.Base(s.Dir); isSource || err != nil {
 			return wire.VolumeMoving
@@ -194,7 +195,8 @@ func ownerOf(home Home, s volumedir.Stored) volumedir.Owner {
 	return volumedir.Owner{Home: home.Dir, User: s.User()}
 }
 
-// isLow also counts the inodes of Headroom, because volumes can hold millions of files.
+// isLow reports whether a disk is low on space or inodes. It requires more free inodes than
+// room.Disk.IsLow does, because volumes can hold millions of files.
 func isLow(disk room.Disk) bool {
 	return disk.IsLow() || !disk.Free.Covers(disk.Headroom())
 }

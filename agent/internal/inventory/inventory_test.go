@@ -20,7 +20,7 @@ const out = "rc-volumes/ann/yolo/out"
 
 var storedOut, _ = volumedir.ParseStored(out)
 
-// host is an inventory with one account, which has the volume out.
+// host is an inventory with one account, which has a volume named "out".
 type host struct {
 	*Inventory
 	t       *testing.T
@@ -47,7 +47,7 @@ func (h host) listing(more ...Account) wire.HostVolumes {
 	return h.List(h.t.Context(), append(more, h.account), "ann")
 }
 
-// slowWalks makes each walk take a minute, and returns their number.
+// slowWalks makes each walk take a minute, and returns a counter of the walks.
 func (h host) slowWalks() *atomic.Int64 {
 	var walks atomic.Int64
 	h.walk = func(_ volumedir.Owner, ctx context.Context, _ volumedir.Stored) (volumedir.Size, error) {

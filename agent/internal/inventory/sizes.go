@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// pauseFactor is how many times longer than its walk a measurement stays valid. Small volumes
-	// are thus measured for each listing, and walks of a large one take at most 5% of the time.
+	// pauseFactor sets how long a measurement stays valid, as a multiple of its walk's duration.
+	// Small volumes are thus measured for each listing, and walks of a large volume take at most 5%
+	// of the time.
 	pauseFactor = 20
 )
 
@@ -100,7 +101,8 @@ func awaitWalks(ctx context.Context, walks []<-chan struct{}) {
 	}
 }
 
-// inSeconds rounds a time down, and limits it to the past. Files can have times that JSON cannot encode.
+// inSeconds truncates t to whole seconds, and clamps it between 1970 and the present. Files can
+// have times that JSON cannot encode.
 func inSeconds(t time.Time) time.Time {
 	return time.Unix(min(max(t.Unix(), 1), time.Now().Unix()), 0).UTC()
 }

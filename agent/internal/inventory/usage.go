@@ -23,7 +23,7 @@ const (
 
 // Use is the space that one volume takes.
 type Use struct {
-	// StorageUse has only the user until the volume has been measured.
+	// Only the User field of StorageUse is set until the volume has been measured.
 	wire.StorageUse
 	// Partial means that the size is unknown, a lower bound, or outdated on a disk that is low on space.
 	Partial bool
@@ -33,9 +33,10 @@ type Use struct {
 	Device  uint64
 }
 
-// Usage lists the volumes of the watched accounts and of more, with cached sizes. It starts the walks that
-// are due, and waits for them only briefly. complete is false if a watched account could not be listed.
-// isLocal reports whether a disk is known to belong to this host alone.
+// Usage lists the volumes of the watched accounts and the accounts in more, with cached sizes. It
+// starts the walks that are due, and waits for them only briefly. complete is false if a watched
+// account could not be listed. isLocal reports whether a disk is known to belong to this host
+// alone.
 func (inv *Inventory) Usage(ctx context.Context, more []Account, isLocal func(device uint64) bool) (uses []Use, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, listWithin)
 	defer cancel()
@@ -101,8 +102,9 @@ func (inv *Inventory) usesOf(ctx context.Context, account string, l listing, isL
 	return uses
 }
 
-// isDue reports whether Usage needs a new size for a volume. A thousand hosts can mount one share, so a host
-// walks a share with enough space only for the users whose jobs it has run.
+// isDue reports whether Usage should measure a volume again. A thousand hosts can mount the same
+// share, so unless the share is low on space, a host measures a volume there only after one of its
+// own jobs has used it.
 func (inv *Inventory) isDue(state *accountState, f volumedir.Found, low, local bool) bool {
 	inv.mu.Lock()
 	defer inv.mu.Unlock()

@@ -16,7 +16,8 @@ type Mount struct {
 	Type       string
 	// Share is the source of a file system that is not local, such as nas:/home, without credentials.
 	Share string
-	// Receives reports whether mounts below the same directory elsewhere also appear in this mount.
+	// Receives reports whether mounts propagate into this mount, that is, whether it is a shared or
+	// slave mount as defined in mount_namespaces(7).
 	Receives bool
 	// Personal reports whether a user other than root has mounted it through FUSE, as with sshfs.
 	Personal bool
@@ -114,15 +115,15 @@ func (t Table) AutomountsIn(dir string) bool {
 	return t.Containing(dir).IsAutomounter() || slices.ContainsFunc(t.Below(dir), Mount.IsAutomounter)
 }
 
-// IsAutomounted reports whether an automounter has mounted a file system, or one that it is inside.
+// IsAutomounted reports whether m is at or below a directory that an automounter manages.
 func (t Table) IsAutomounted(m Mount) bool {
 	return slices.ContainsFunc(t, func(above Mount) bool {
 		return above.IsAutomounter() && strings.HasPrefix(m.Point+"/", above.Point+"/")
 	})
 }
 
-// ParseFstab returns the mount points in the format of /etc/fstab. The value is false for an entry
-// that is mounted only by hand.
+// ParseFstab parses text in the format of /etc/fstab, and returns its mount points. Each value
+// reports whether the entry is mounted automatically rather than by hand.
 func ParseFstab(text string) map[string]bool {
 	points := map[string]bool{}
 	for line := range strings.Lines(text) {
