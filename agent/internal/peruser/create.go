@@ -60,8 +60,9 @@ func isAbsent(home string) bool {
 // statfs is replaced by tests.
 var statfs = syscall.Statfs
 
-// moveToHomeBase completes an account whose home directory could not be created, if the administrator has since
-// chosen another directory for new accounts. Otherwise it returns the failure.
+// moveToHomeBase repairs an account whose home directory could not be created. If the administrator
+// has since configured another base directory for new accounts, it gives the account a home there.
+// Otherwise it returns failure.
 func (a account) moveToHomeBase(u *user.User, failure error) (*user.User, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
@@ -87,7 +88,8 @@ func Find(identity string) (*user.User, error) { return accountOf(identity).find
 // NameOf returns the name of the account of a model.Job.Identity.
 func NameOf(identity string) string { return accountOf(identity).name }
 
-// IsMark reports whether a comment in /etc/passwd is that of an account that Ensure has created.
+// IsMark reports whether the comment field of an /etc/passwd entry marks the account as created by
+// Ensure.
 func IsMark(comment string) bool { return strings.HasPrefix(comment, markPrefix) }
 
 // Created reports whether Ensure has created the account with a user ID. The call can hang.

@@ -65,8 +65,9 @@ func accountOf(identity string) account {
 // HasPrefix reports whether an account's name could be a result of NameOf.
 func HasPrefix(account string) bool { return strings.HasPrefix(account, prefix) }
 
-// UserOf returns the user of an account that NameOf has named. It returns claimed if that user can run
-// jobs in the account, and the account's own name if that does not reveal the user.
+// UserOf returns the rc user who owns an account whose name came from NameOf. It returns claimed if
+// that user's jobs can run in the account. Otherwise it derives the user from the account name, or
+// returns the account name itself if that is impossible.
 func UserOf(account, claimed string) string {
 	name := strings.TrimPrefix(account, prefix)
 	switch {

@@ -137,10 +137,11 @@ func attach(from, point string, flags uintptr) error {
 	return os.NewSyscallError("mount", unix.Mount(from, fdPath(dir), "", flags, ""))
 }
 
-// bind does not trigger an automounter at from, whose server may be down although the job needs nothing there.
+// bind recursively bind-mounts from at to. It avoids triggering an automount at from, because that
+// server may be down and the job may need nothing from it.
 func bind(from, to string) error {
 	tree, err := unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE|unix.AT_NO_AUTOMOUNT)
-	if err != nil { // as before Linux 5.2
+	if err != nil { // Linux before 5.2 lacks open_tree
 		return os.NewSyscallError("mount", unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""))
 	}
 	defer func() { _ = unix.Close(tree) }()

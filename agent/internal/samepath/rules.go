@@ -85,7 +85,8 @@ func (p Plan) existing() Plan {
 	return p
 }
 
-// automounterError is for a path that needs a new entry in this automounted directory.
+// automounterError means that a path would need a new entry in a directory that an automounter
+// manages. The value is that directory.
 type automounterError string
 
 func (dir automounterError) Error() string { return dir.cause() + "; " + dir.advice() }
@@ -107,8 +108,8 @@ func Cause(why error) string {
 	return why.Error()
 }
 
-// Notice returns the line for a job that runs in its own directory, because of an error. It ends with
-// advice.
+// Notice returns the warning for a job that cannot run at the project's path because of why, and
+// runs in its job directory instead. The warning ends with advice.
 func (p Plan) Notice(why error) string {
 	advice := "try the project in another directory on your machine"
 	if dir, ok := errors.AsType[automounterError](why); ok {
@@ -121,7 +122,8 @@ func (p Plan) Notice(why error) string {
 		p.Path, Cause(why), p.Directory, advice)
 }
 
-// NoticeInContainer is Notice for an agent in a container, whose renter cannot grant the permission to mount.
+// NoticeInContainer is like Notice, for an agent that runs in a container. It does not advise
+// granting the permission to mount, which someone who rents the container cannot do.
 func (p Plan) NoticeInContainer(why error) string {
 	if !errors.Is(why, errNoRight) {
 		return p.Notice(why)

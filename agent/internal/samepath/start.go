@@ -59,7 +59,7 @@ type report struct {
 	Volume   *VolumeError    `cbor:"4,keyasint,omitempty"` // the cause of Refusal, if it is a volume
 	Outside  []mountedVolume `cbor:"5,keyasint,omitempty"`
 	NoRight  bool            `cbor:"6,keyasint,omitempty"` // Refusal is errNoRight
-	// Automounter is the directory of a Refusal that is an automounterError.
+	// Automounter is set if Refusal is an automounterError, and holds that error's directory.
 	Automounter []byte `cbor:"7,keyasint,omitempty"`
 }
 
@@ -217,7 +217,7 @@ func Main() int {
 		err = cmp.Or(os.Chdir(o.Cwd), dropPrivileges())
 	}
 	if err != nil {
-		_ = codec.WriteMessage(conn, o.refusal(err), maxOrder) // silence is a refusal too
+		_ = codec.WriteMessage(conn, o.refusal(err), maxOrder) // a missing report also counts as a refusal
 		return 1
 	}
 	if codec.WriteMessage(conn, mounted, maxOrder) != nil || o.handOver(conn, files) != nil {

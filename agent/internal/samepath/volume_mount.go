@@ -150,8 +150,9 @@ func (t tree) attach(point *os.File) error {
 	return nil
 }
 
-// makeReadOnly cannot protect file systems that the host mounts later. They must appear nevertheless,
-// or an automounted dataset would be available only if somebody had used it recently.
+// makeReadOnly makes a mount read-only. File systems that the host later mounts below it remain
+// writable. They must still propagate into the mount, or an automounted dataset would be available
+// only if somebody had used it recently.
 func makeReadOnly(mount *os.File) error {
 	err := unix.MountSetattr(int(mount.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 	if !errors.Is(err, unix.ENOSYS) {

@@ -161,7 +161,7 @@ func (d *Dirs) cacheDir() string { return filepath.Join(d.DataDir, "cache") }
 // user, and the second for all other jobs.
 func (d *Dirs) Roots() [2]string { return RootsOf(d.DataDir) }
 
-// RootsOf is Dirs.Roots for a data directory.
+// RootsOf returns what Dirs.Roots would return for the data directory dataDir.
 func RootsOf(dataDir string) [2]string {
 	return [2]string{filepath.Join(dataDir, "files"), dataDir + "-files"}
 }

@@ -71,8 +71,9 @@ func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
 	}
 }
 
-// evictVictims selects last copies and evicts them. It stops if the controllers deny the release of
-// a victim whose results were uploaded, because the selection assumed that they still store them.
+// evictVictims selects last copies and evicts them. The selection assumes that the controllers
+// still store the results that were uploaded to them. If the controllers report otherwise for a
+// victim, evictVictims stops and returns true.
 func (r *relief) evictVictims(ctx context.Context, goal room.Space, c Claim) (denied bool) {
 	why := causeRoom
 	if c == claimAll {

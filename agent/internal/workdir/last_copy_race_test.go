@@ -56,7 +56,8 @@ func TestADeniedReleaseSelectsAnotherVictim(t *testing.T) {
 	}
 }
 
-// The disk fills up before each of a pass's measurements in turn.
+// Each iteration fills the disk at a different point of an eviction pass: just before its first
+// measurement, then just before its second, and so on.
 func TestReplaceableDataGoesFirstWheneverTheDiskFillsUp(t *testing.T) {
 	for moment, filled := 0, true; filled; moment++ {
 		h := newHost(t, 100)

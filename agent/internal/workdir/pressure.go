@@ -41,7 +41,7 @@ type relief struct {
 	// uninformed means that the pass began without a current list from the leader. It may have
 	// skipped replaceable data, so it must not evict last copies.
 	uninformed bool
-	// reached is set whenever short finds enough free space; see freeReplaceable.
+	// reached is set whenever relief.short finds enough free space; see freeReplaceable.
 	reached bool
 	// recent and volumes are set by isSpared when it first needs them.
 	recent  map[string]recentResults
@@ -159,9 +159,9 @@ func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.isReplaced(e.path) && r.remove(e, causeReplaced) })
 }
 
-// freeReplaceable evicts all kinds of replaceable data until goal is reached. It reports whether
-// space was short throughout. Otherwise, replaceable data may remain even if space is short again,
-// because running jobs keep writing.
+// freeReplaceable evicts all kinds of replaceable data until goal is reached. It returns true if
+// the goal was never reached, which means that no replaceable data is left. If it returns false,
+// some may remain even if space is short again by then, because running jobs keep writing.
 func (r *relief) freeReplaceable(ctx context.Context, goal room.Space) (exhausted bool) {
 	r.reached = false
 	r.freeAnyFetched(ctx, goal)
@@ -243,7 +243,8 @@ type watch struct {
 	checked time.Time
 	free    room.Space
 	low     *wire.LowDisk
-	// short means that evicting replaceable data cannot make the free space comfortable.
+	// short means that free space would stay below room.Disk.Comfortable even after evicting all
+	// replaceable data.
 	short   bool
 	largest largest
 }

@@ -9,9 +9,10 @@ import (
 	"rcd/internal/room"
 )
 
-// Cleanup cannot delete volumes, so one user's volume could otherwise cost all other users their last
-// copies. A user's results are therefore spared while they are younger than oldAfter, take less than
-// 1/sparedShare of the disk, and are smaller than the volumes of other users on that disk.
+// Cleanup cannot delete volumes, so one user's large volume could force it to evict the last copies
+// of everybody else's results. To prevent that, a user's results are spared while they are younger
+// than oldAfter, take less than 1/sparedShare of the disk, and are smaller than the other users'
+// volumes on that disk.
 const sparedShare = 10
 
 // VolumeSpace is the space that volumes take on one disk.

@@ -8,7 +8,7 @@ import (
 	"rcd/internal/room"
 )
 
-// finishAs leaves a job of a user with only a result of that many units.
+// finishAs creates a finished job of user whose directory contains only a result of the given size.
 func (h *host) finishAs(job uint64, user string, units int) {
 	h.finish(job, "key of "+user, 1, units)
 	h.updateOrigin(job, func(o *origin) { o.Submitter = user })
@@ -23,7 +23,7 @@ func volumesOf(user string, units int64) VolumeSpace {
 
 func TestOtherUsersVolumesDoNotCostRecentResults(t *testing.T) {
 	for name, c := range map[string]struct {
-		results []int // bob's, oldest first, on a disk of 100
+		results []int // sizes of bob's results, oldest first, on a disk of 100 units
 		age     time.Duration
 		volumes VolumeSpace
 		want    string

@@ -10,8 +10,9 @@ import (
 	"rcd/wire"
 )
 
-// Usage walks a directory that can change only after usagePause times as long as its last walk took, or
-// largestPause times on a disk that is low on space.
+// usagePause limits how often Usage measures a directory that may still be changing. The pause is
+// usagePause times the duration of the last walk, or largestPause times on a disk that is low on
+// space.
 const usagePause = 200
 
 // cachedSize is the result of a walk.
@@ -19,14 +20,15 @@ type cachedSize struct {
 	bytes int64
 	at    time.Time
 	took  time.Duration
-	// final means that the directory changes only together with these times.
+	// final means that no job uses the directory, so its size stays valid until modified or
+	// stripped changes.
 	final              bool
 	modified, stripped time.Time
 }
 
-// Usage returns the space that each job directory and each environment store takes, by root. The user is
-// empty if the directory does not record one. urgent shortens the time for which sizes are cached. It can
-// take minutes; call it from one goroutine.
+// Usage returns the space that each job directory and each environment store takes, keyed by root.
+// An entry's user is empty if the directory does not record one. If urgent is set, cached sizes
+// expire sooner. Usage can take minutes, and must not be called concurrently.
 func (d *Dirs) Usage(ctx context.Context, urgent bool) map[string][]wire.StorageUse {
 	pause := time.Duration(usagePause)
 	if urgent {
