@@ -51,8 +51,9 @@ func cgroupRemoved(path string) bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// lostCgroup reports whether the job needs its cgroup for a share or for closed devices, and the cgroup
-// no longer exists. This can happen at any time while the cgroup is empty.
+// lostCgroup reports whether the job's cgroup has been removed although the job needs it, either to
+// enforce its share of the host or to block access to devices. An empty cgroup can be removed at
+// any time.
 func (s *supervisor) lostCgroup() bool {
 	needsCgroup := s.usage.inLease || len(s.order.Spec.Closed) > 0
 	return needsCgroup && cgroupRemoved(s.process.Cgroup)

@@ -56,7 +56,7 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 			s.moveLimit(order)
 		}
 	}
-	if failed == nil { // a sync can begin during the download
+	if failed == nil { // a volume sync may have begun during the image download
 		failed = s.awaitSyncs(writer, func() {})
 	}
 	mayRun := failed == nil
@@ -186,8 +186,9 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	return err
 }
 
-// addMirror gives a container its project and home, if the job mirrors them. It returns the paths at
-// which the container has the job's directory, and lines for the job's output.
+// addMirror adds the mounts for a job's mirrored project and home directory, if any, to a
+// container. It returns the paths at which the job directory appears in the container, and any
+// warnings for the job's log.
 func (s *supervisor) addMirror(p *container.Program, in *setting) (roots []string, notice string, err error) {
 	spec := s.order.Spec
 	roots = []string{spec.Directory}

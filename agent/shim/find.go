@@ -30,9 +30,9 @@ type finder struct {
 	fork    forker
 }
 
-// find sets Cwd, and HOME and PATH in Env. The notice has a line for the output of the job if it cannot
-// enter its home, one if it cannot start in the directory of its client, and one if it cannot use the
-// client's Python environment.
+// find sets Cwd, and HOME and PATH in Env. notice contains warnings for the job's log, one line
+// each, if the job cannot enter its home directory, cannot start in the client's directory, or
+// cannot use the client's Python environment.
 func (f *finder) find() (notice string, err error) {
 	if f.Env = maps.Clone(f.Env); f.Env == nil {
 		f.Env = map[string]string{}
@@ -90,8 +90,9 @@ func (f *finder) find() (notice string, err error) {
 	return notice, nil
 }
 
-// deniedHomeNotice returns the line for a job that could not enter its home directory, or "". Service
-// accounts such as nobody have none on purpose.
+// deniedHomeNotice returns the warning for a job that could not enter its home directory, or "". A
+// missing directory causes no warning, because service accounts such as nobody deliberately have no
+// home.
 func (f *finder) deniedHomeNotice(why error) string {
 	hasNone := errors.Is(why, unix.ENOENT) || errors.Is(why, unix.ENOTDIR)
 	if why == nil || hasNone || f.Kind == model.KindCopy {

@@ -135,7 +135,7 @@ func (s *supervisor) launchJob(writer *spool.Writer) (launched, *Result) {
 		}
 		result.Faults = sw.without(s.order.Spec.Masked()).faults()
 		if len(result.Faults) > 0 {
-			result.Refusal = model.RefusalNone // the process may still run the program
+			result.Refusal = model.RefusalNone // a surviving process may still run the program, so do not retry
 		}
 		return launched{}, &result
 	}

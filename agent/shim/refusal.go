@@ -53,8 +53,8 @@ func (r *Result) setCause(err error) {
 		r.Origin = model.OriginHost
 	}
 	if errors.As(err, new(volumeRefused)) {
-		// The origin stays, because the job may have mistyped the directory. CwdMissing makes the
-		// rest of an array avoid the host.
+		// Do not attribute the failure to the host, because the submitter may have mistyped the
+		// directory. CwdMissing makes the other jobs of an array avoid this host.
 		r.Refusal, r.CwdMissing = model.RefusalDirectory, true
 	}
 }

@@ -79,7 +79,8 @@ func releaseSpace(dir string) {
 	}
 }
 
-// closeOutput closes the spool. On a full disk, its record of dropped output uses the reserved space.
+// closeOutput closes the spool. If the disk is full, it uses the reserved space to record which
+// output was dropped.
 func closeOutput(dir string, w *spool.Writer) error {
 	err := w.Close()
 	if !isFull(err) {

@@ -95,7 +95,7 @@ func (s *supervisor) explainVolume(writer *spool.Writer, err error) error {
 	if !ok {
 		return err
 	}
-	if s.lostCgroup() { // which also keeps the mount helper from starting
+	if s.lostCgroup() { // the real cause: without the cgroup, the mount helper cannot start
 		return hostError{errCgroupRemoved}
 	}
 	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
@@ -107,8 +107,10 @@ func (s *supervisor) explainVolume(writer *spool.Writer, err error) error {
 	if v, _ := spec.Volumes.At(failure.Volume.Path); len(v.Hosts) == 1 || failure.Problem == samepath.BadMountPoint {
 		return spec.volumeAdvice(failure)
 	}
-	if failure.Problem != samepath.CannotMount { // its advice has a command for this host
-		spec.Site.Host = "the host" // the controller names it, and merges equal reasons of several hosts
+	// Omit the host name: the controller adds it, and merges identical reasons from several hosts.
+	// The advice for CannotMount keeps the name, because it includes a command for this host.
+	if failure.Problem != samepath.CannotMount {
+		spec.Site.Host = "the host"
 	}
 	return volumeRefused{spec.volumeAdvice(failure)}
 }

@@ -32,5 +32,6 @@ func (s Spec) movedError(failure *samepath.VolumeError) error {
 	return fmt.Errorf("volume %q has moved from %s to %s; name that host in --volume, or update the project's location with: rc volume add %s", path, s.Site.Host, hosts, typed)
 }
 
-// maxMovedHosts limits the characters that a job's reason takes from a file of its user.
+// maxMovedHosts limits the length of the host list in a job's reason, in characters. The list comes
+// from the marker file, which the user can edit.
 const maxMovedHosts = 256

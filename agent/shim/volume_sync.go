@@ -85,9 +85,10 @@ func probeSyncs(user *proc.User, volumes model.Volumes) <-chan syncProbe {
 	return result
 }
 
-// awaitSyncs waits until no volume of the job is being synced. It returns the job's result if a kill
-// arrives first, or if a sync was abandoned. That is a refusal, as for an unresponsive share, so the
-// job waits in the queue instead of keeping its devices. It calls started before a long wait.
+// awaitSyncs waits until no volume of the job is being synced. It returns the job's result if a
+// kill arrives first, or if a sync was abandoned. An abandoned sync makes the host refuse the job,
+// as an unresponsive share does, so that the job waits in the queue instead of occupying its
+// devices. awaitSyncs calls started before a long wait.
 func (s *supervisor) awaitSyncs(writer *spool.Writer, started func()) *Result {
 	spec := s.order.Spec
 	var managed model.Volumes
@@ -120,8 +121,8 @@ func (s *supervisor) awaitSyncs(writer *spool.Writer, started func()) *Result {
 				return new(s.unresponsive(fmt.Errorf("a sync of volume %q was interrupted on %s; unless you have done so, repeat it in the same checkout: rc volume sync %s",
 					found.path, spec.Site.Host, textfmt.ShellWord(spec.typedPath(found.path)))))
 			case found.state == syncLive && lastLive.IsZero():
-				debug.SetGCPercent(gcPercent) // a sync can take hours
-				started()                     // the agent forwards the message
+				debug.SetGCPercent(gcPercent) // turn garbage collection on, since a sync can take hours
+				started()                     // so that the agent forwards the message below
 				output := &earlyOutput{writer: writer, board: s.board, terminal: spec.Stdio == model.StdioTTY}
 				_, _ = io.WriteString(output, fmt.Sprintf("rc: waiting for the sync of volume %q\n", found.path)) // never fails
 				lastLive = time.Now()

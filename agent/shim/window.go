@@ -91,9 +91,10 @@ func (r *readers) onAdvance(wake func()) {
 	r.wake = wake
 }
 
-// Consumed reports that everything before offset of the output was read, so that a job with a
-// terminal or pipe can write more: it is paused after 1 MiB of unread output, or up to 8 MiB for a
-// copy. The highest offset counts. It returns immediately, and has no effect on other jobs.
+// Consumed reports that the output before offset has been read, so that a job with a terminal or
+// pipe can write more. Such a job is paused after 1 MiB of unread output, or up to 8 MiB for a
+// copy. An offset lower than an earlier one is ignored. Consumed returns immediately, and has no
+// effect on jobs without a terminal or pipe.
 func (h *Handle) Consumed(offset int64) {
 	if !h.order.Spec.Stdio.Attached() {
 		return
