@@ -65,10 +65,12 @@ func (a *agent) unprivilegedAccount(device string) config.Account {
 	return config.Account{Name: "nobody", Shell: "/bin/sh", User: &proc.User{UID: nobody, GID: nobody, Groups: groups}}
 }
 
-// LocalHomes is the directory to suggest for the home directories of run_as: per-user if /home is shared.
+// LocalHomes is the directory that messages suggest for per-user accounts (run_as: per-user) when
+// /home is on a shared file system.
 const LocalHomes = peruser.LocalHomes
 
-// HomeBase returns the directory in which new accounts of run_as: per-user have their home directories.
+// HomeBase returns the directory under which new per-user accounts (run_as: per-user) get their
+// home directories.
 func HomeBase(ctx context.Context) string { return peruser.HomeBase(ctx) }
 
 // TryHome creates and removes a home directory like those of run_as: per-user, and returns the directory

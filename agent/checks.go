@@ -33,7 +33,9 @@ type finding struct {
 // the device may run another job and must not be checked again. This also holds if the checks are
 // left to another job of the same lease. The error is errStopping.
 func (a *agent) checkDevices(j *job, o *model.Outcome) (checked bool, err error) {
-	a.noteEnding(j, *o) // first, because another job of the lease may then verify the devices
+	// Call noteEnding first: once the devices are released, another job of the lease may verify
+	// them.
+	a.noteEnding(j, *o)
 	last := a.releaseDevices(j)
 	if j.inSlot() {
 		return false, nil

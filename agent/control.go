@@ -41,7 +41,7 @@ type controlRequest struct {
 	Off     bool   `json:"off,omitempty"`  // cancel the drain
 	Kill    bool   `json:"kill,omitempty"` // kill the remaining jobs
 	Reason  string `json:"reason,omitempty"`
-	By      string `json:"by,omitempty"`      // of a drain: see wire.HostDrain
+	By      string `json:"by,omitempty"`      // who requested the drain; see wire.HostDrain
 	WaitMS  int64  `json:"wait_ms,omitempty"` // how long to wait for a leader
 	Watch   bool   `json:"watch,omitempty"`   // of a drain: change nothing
 }

@@ -69,7 +69,8 @@ func (a *agent) deleteVolume(ctx context.Context, order wire.VolumesOrder, userD
 	return deletion
 }
 
-// volumeAccounts returns the accounts in which the jobs of an order's users run. It creates none.
+// volumeAccounts returns the Unix accounts that may contain volumes of the users named in order. It
+// never creates an account.
 func (a *agent) volumeAccounts(order wire.VolumesOrder) (accounts []inventory.Account) {
 	added := map[string]bool{"": true}
 	add := func(name string, find func() (config.Account, error)) {
@@ -104,8 +105,9 @@ func (a *agent) volumeAccounts(order wire.VolumesOrder) (accounts []inventory.Ac
 // accountName returns the name of an account, or the agent's user ID if its own account has none.
 func accountName(as config.Account) string { return cmp.Or(as.Name, strconv.Itoa(os.Getuid())) }
 
-// responsiveHome implements inventory.Account.Find. Many accounts can have their homes on one share,
-// and only one access to it may hang.
+// responsiveHome implements inventory.Account.Find. It checks the home directory through the mount
+// monitor, which allows only one access to a share at a time. Otherwise, a dead file server would
+// block one thread for each account with a home there.
 func (a *agent) responsiveHome(as config.Account, err error) (*inventory.Home, error) {
 	if errors.Is(err, config.ErrNoAccount) {
 		return nil, nil
@@ -143,12 +145,14 @@ func (a *agent) findableAccount(name string, find func() (config.Account, error)
 	}
 }
 
-// leavesVolumesAlone reports whether a periodic listing of an account's volumes would disturb an automounter.
+// leavesVolumesAlone reports whether periodic listings must skip an account's volumes, because
+// accessing them would trigger an automount or keep an idle share mounted.
 func (a *agent) leavesVolumesAlone(as config.Account) bool {
 	return a.mounts.LeavesAlone(a.ctx, as.User, filepath.Join(cmp.Or(as.Home, "/"), volumedir.Parent))
 }
 
-// volumeUserOf implements inventory.Account.UserOf. configured has the accounts by the value of run_as.
+// volumeUserOf returns the inventory.Account.UserOf function for an account, or nil if users share
+// the account. configured maps each run_as value to its account.
 func volumeUserOf(configured map[string]config.Account, account string) func(string) string {
 	perUser := false
 	for runAs, as := range configured {

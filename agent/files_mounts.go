@@ -19,11 +19,12 @@ import (
 	"rcd/wire"
 )
 
-// The agent checks the file systems that a job needs before it prepares the job. Otherwise each job
-// would keep its devices while its own shim hangs. All users can read the errors of this file, so
-// they contain no directory of a volume, and no part of PATH.
+// The agent checks the file systems that a job needs before it prepares the job. Otherwise, every
+// job that needs a dead file server would occupy its devices while its shim hangs. The errors in
+// this file are visible to all users, so they must not reveal a volume's directory or any part of
+// PATH.
 
-// neededPath is a path that a job uses when it starts, and its name for a message.
+// neededPath is a path that a job uses when it starts. name describes the path in error messages.
 type neededPath struct {
 	path, name string
 	// covered means that a mount will hide the path, so the job uses none of the host's files there.
@@ -80,7 +81,9 @@ func volumeRequest(v model.Volume, user *proc.User, home string) fileserver.Requ
 	return r
 }
 
-// checkVolumes leaves a missing or inaccessible directory to the shim, which can name it in the job's log.
+// checkVolumes refuses a job if one of its volumes is on an unresponsive or unmounted file system.
+// A missing or inaccessible directory is left to the shim, which can name the directory in the
+// job's log.
 func (a *agent) checkVolumes(ctx context.Context, j *job, start *wire.StartJob, as config.Account) error {
 	for _, v := range start.Volumes {
 		request := volumeRequest(v, as.User, cmp.Or(as.Home, "/"))
@@ -165,7 +168,8 @@ func neededPaths(start *wire.StartJob, as config.Account) []neededPath {
 	return append(paths, neededPath{path: cwd, name: "working directory " + cwd})
 }
 
-// suspectVolumes watches the volumes of a job that its shim has refused because of one of them.
+// suspectVolumes asks the mount monitor to check all volumes of a job that the shim has refused
+// because of a directory. The outcome does not identify the faulty volume.
 func (a *agent) suspectVolumes(j *job, o model.Outcome) {
 	if o.Refusal != model.RefusalDirectory || j.handle == nil {
 		return
@@ -175,7 +179,7 @@ func (a *agent) suspectVolumes(j *job, o model.Outcome) {
 	}
 }
 
-// hasJobs reports whether a job has no outcome yet.
+// hasJobs reports whether any job on this host is unfinished.
 func (a *agent) hasJobs() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -62,7 +62,8 @@ func (a *agent) jobTrees() (trees []gpu.Tree) {
 	return trees
 }
 
-// noteEnding tells the check for leftovers how the processes of a job have ended.
+// noteEnding tells the GPU health monitor whether all of a job's processes are known to have ended.
+// The check for leftover GPU processes depends on this; see gpu.Health.JobEnded.
 func (a *agent) noteEnding(j *job, o model.Outcome) {
 	if j.handle == nil {
 		return

@@ -36,14 +36,14 @@ func (a *agent) releaseBallast(j *job, start *wire.StartJob) {
 	_ = proc.Respond("data directory "+a.config.DataDir, diskTimeout, j.cancel, func() error {
 		if disk, err := room.Stat(a.config.DataDir); err != nil || disk.Free.Covers(ballastSize) {
 			if os.Mkdir(a.ballastDir(), 0o700) == nil {
-				a.refillBallast() // now, because the new volume can fill the disk before the next check
+				a.refillBallast() // immediately, since a new volume can fill the disk before the next check
 			}
 			return nil
 		}
 		for n := range ballastFiles {
 			_ = os.Remove(a.ballastFile(n))
 		}
-		a.janitor.RemoveOldCopies(a.ctx) // their records would use up the freed space
+		a.janitor.RemoveOldCopies(a.ctx) // otherwise the records of old copies would use up the freed space
 		return nil
 	})
 }

@@ -18,11 +18,11 @@ var _ session.StorageHandler = (*agent)(nil)
 // Storage implements session.StorageHandler.
 func (a *agent) Storage() *wire.StorageReport { return a.disks.Report() }
 
-// jobRoots returns the parents of job directories that the host's accounts use. They are on different disks
-// if the data directory is a mount point.
+// jobRoots returns the roots of job directories that the configured accounts use. The two possible
+// roots are on different disks if the data directory is a mount point.
 func (a *agent) jobRoots() (used []string) {
 	roots := workdir.RootsOf(a.config.DataDir)
-	accounts, _ := a.config.Accounts() // a.accounts is set later, and Run has reported an error by now
+	accounts, _ := a.config.Accounts() // a.accounts is not set yet; Run has already reported any error
 	for runAs, as := range accounts {
 		root := roots[0]
 		if as.User != nil || as.PerUser || runAs == config.RunAsSubmitter {

@@ -59,7 +59,8 @@ type Program struct {
 	RC string
 	// Setup is the same for SetupPath.
 	Setup string
-	// AsUser calls a function with the file permissions of User; nil: those of this process suffice.
+	// AsUser calls a function with the file permissions of User. It can be nil if this process's
+	// own permissions are sufficient.
 	AsUser func(func() error) error
 }
 
@@ -238,7 +239,7 @@ func (c Container) Create(ctx context.Context, p Program, dir string) error {
 	if p.Mounts, sources, err = c.stage(p.Mounts, p.AsUser); err != nil {
 		return err
 	}
-	table, _ := mounttable.Read() // or else the container sees only what is mounted now
+	table, _ := mounttable.Read() // on failure, later automounts do not appear in the container
 	p.Mounts = withAutomounts(table, p.Mounts, sources)
 	_, err = c.Engine.output(ctx, c.createArgs(p, file.Name(), sources)...)
 	return err

@@ -107,13 +107,14 @@ func (e Engine) Name() string {
 	return "docker"
 }
 
-// StorageDir returns the directory in which the engine stores images and containers, or "" if it does not say.
+// StorageDir returns the directory in which the engine stores images and containers, or "" if the
+// engine does not report one.
 func (e Engine) StorageDir(ctx context.Context) string {
 	format := "{{.DockerRootDir}}"
 	if e.Podman {
 		format = "{{.Store.GraphRoot}}"
 	}
-	out, _ := e.output(ctx, "info", "--format", format) // see output
+	out, _ := e.output(ctx, "info", "--format", format) // the exit status is unreliable; see Engine.output
 	if dir := strings.TrimSpace(out); strings.HasPrefix(dir, "/") {
 		return dir
 	}

@@ -22,7 +22,8 @@ type Mount struct {
 	ReadOnly bool
 	// Moved: Target is not a path of Dir on the host. It is mounted after the others, in the given order.
 	Moved bool
-	// follows: file systems that the host mounts below Dir later also appear in the container.
+	// follows means that file systems that the host later mounts below Dir also appear in the
+	// container.
 	follows bool
 }
 
@@ -193,8 +194,9 @@ func (s *stage) mountInto(m placed, dir, inside string) error {
 	return err
 }
 
-// openInside opens a directory inside another one, without following links. Only root can reach
-// dir, and only the user may be able to search it: a file server can treat root as a guest.
+// openInside opens the relative path inside below dir, without following symlinks. It opens dir as
+// root, because only root can reach it. It opens the rest as the job's user, because a file server
+// may deny root access (root squash).
 func (s *stage) openInside(dir, inside string) (fd int, err error) {
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err = unix.Open(dir, flags, 0)
@@ -219,8 +221,9 @@ func (s *stage) openInside(dir, inside string) (fd int, err error) {
 	return fd, err
 }
 
-// withAutomounts returns the mounts, and marks those whose sources contain an automounter. An engine
-// rejects that mark for a source that receives no mounts itself.
+// withAutomounts returns a copy of mounts with follows set for each source that contains an
+// automount point. It skips sources without mount propagation, for which the container engine would
+// reject the option.
 func withAutomounts(table mounttable.Table, mounts []Mount, sources []string) []Mount {
 	mounts = slices.Clone(mounts)
 	for i, source := range sources {

@@ -29,7 +29,8 @@ func TestAProjectIsMountedInAHomeThatRootCannotSearch(t *testing.T) {
 	defer func() { _ = errors.Join(homeDir.Close(), filesDir.Close()) }()
 	c := Container{Name: "test-" + filepath.Base(filepath.Dir(home))}
 	defer c.Unstage()
-	// Without these capabilities, root has the access that root squash leaves it. Only ann has more.
+	// Simulate root squash by dropping the capabilities that let root bypass file permissions. Only
+	// ann can then enter her home.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	header, all := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}

@@ -16,12 +16,13 @@ import (
 	"rcd/model"
 )
 
-// Host returns the source of the labels that every device of the host has. host is its name, and version
-// that of the agent, or "". The label disk_free_bytes describes the root file system.
+// Host returns the source of the labels that all devices on a host share. host is the host name,
+// and version is the agent's version or "". The label disk_free_bytes describes the root file
+// system.
 func Host(host, version string) Source { return HostWithDirs(host, version, []string{"/"}) }
 
-// HostWithDirs is Host, with the least free space of the disks that contain dirs, or will contain them, as
-// disk_free_bytes.
+// HostWithDirs is like Host, but disk_free_bytes is the lowest free space among the disks that
+// contain dirs. The directories need not exist yet.
 func HostWithDirs(host, version string, dirs []string) Source {
 	return Source{Name: "host", Every: 10 * time.Second, Timeout: 5 * time.Second,
 		Detect: func(context.Context) (Labels, error) { return Labels{"": hostLabels(host, version, dirs)}, nil }}

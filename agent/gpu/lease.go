@@ -225,13 +225,15 @@ func unowned(use probe.Use) uint64 {
 // also keeps its page cache (NVIDIA, "Understanding Memory Management on Hardware-Coherent Platforms").
 var coherent = regexp.MustCompile(`(?i)\b(GH200|GB200|GB300)\b`)
 
-// holdsPageCache reports whether the used memory of a model can include that of the host's kernel.
+// holdsPageCache reports whether the memory usage that a GPU model reports can include the host
+// kernel's page cache.
 func holdsPageCache(model string) bool {
 	return coherent.MatchString(model) || probe.IsIntegrated(model)
 }
 
-// SetModels takes the labels of GPUs by device, as Devices.Look returns them. If the model holds the page cache,
-// memory without a process is that of the kernel, and is ignored.
+// SetModels records the model and memory of each GPU. labels is keyed by device, as Devices.Look
+// returns it. On models whose memory can hold the page cache, memory that belongs to no process is
+// attributed to the kernel and ignored.
 func (h *Health) SetModels(labels map[string]map[string]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

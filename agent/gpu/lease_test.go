@@ -32,7 +32,7 @@ type bench struct {
 	boot      string
 	stop      func() // ends Run
 
-	inNamespace bool // from the next restart
+	inNamespace bool // simulates a PID namespace, starting with the next restart
 
 	lock     sync.Mutex // guards what follows
 	use      probe.Use

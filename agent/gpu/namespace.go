@@ -6,9 +6,9 @@ import (
 	"rcd/agent/proc"
 )
 
-// In a PID namespace, as in a rented container, the driver lists the host's PIDs, so a job's process
-// looks like any other. The agent can only conclude that a process is not the job's from knowing that
-// all of the job's processes have ended.
+// If the agent runs in a PID namespace, such as a rented container, the driver reports host PIDs
+// that the agent cannot match to its jobs. The agent can then rule out that a GPU process belongs
+// to a job only if it knows that all of the job's processes have ended.
 
 // Ending describes a job whose processes should have ended.
 type Ending struct {

@@ -9,8 +9,8 @@ import (
 
 var integrated = regexp.MustCompile(`(?i)\b(GB10|Jetson|Tegra|Xavier|Orin|Thor|nvgpu)\b`)
 
-// IsIntegrated reports whether a model of NVIDIA has only the memory of its host. Depending on the driver, NVML
-// reports no memory for it, or that of the host.
+// IsIntegrated reports whether an NVIDIA GPU model has no memory of its own and uses the host's.
+// Depending on the driver, NVML reports either no memory for such a GPU or the host's memory.
 func IsIntegrated(model string) bool { return integrated.MatchString(model) }
 
 // HostMemory returns the memory of the host in bytes, and how much of it new processes can use. Values

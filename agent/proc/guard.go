@@ -194,8 +194,9 @@ func (g *guard) step() time.Duration {
 	}
 	waiting := g.awaitsVictim()
 	victim, found := chooseVictim(g.uses())
-	// A job that has ended since the measurement is no longer listed. Without a new measurement, the
-	// guard would kill another job for its memory, or lift the stall.
+	// Measure again, because a job may have ended and freed its memory in the meantime. That job is
+	// no longer a candidate, so with the stale measurement the guard would kill another job in its
+	// place, or lift the stall.
 	state, high = g.measure()
 	switch {
 	case state == plenty, waiting:
@@ -223,8 +224,8 @@ func (g *guard) limit() {
 	setNumber(g.leases, "cpu.weight", min(max(weight, weightPerDevice), maxWeight))
 }
 
-// measure returns how short memory is, and the bytes at which the leases must stall, including their page
-// cache. high is 0 if there is no pool.
+// measure returns the memory pressure, and the value for memory.high at which the leases must
+// stall. That value is in bytes and includes their page cache. It is 0 if there is no pool.
 func (g *guard) measure() (state pressure, high uint64) {
 	before := readMemoryStat(g.leases)
 	state, growth := assess(g.readPools(g.jobs))

@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// guardedBound is the memory.max of the jobs in these tests. A quarter of the devices brings 56 MiB.
+	// guardedBound is the memory.max of the jobs in these tests. After the reserve of 32 MiB, a
+	// lease with a quarter of the devices gets 56 MiB.
 	guardedBound = 256 * mib
-	// guardedStall leaves 3/8 of the reserve of 32 MiB.
+	// guardedStall is the expected memory.high, which leaves 3/8 of the reserve free.
 	guardedStall = 244 * mib
 )
 
@@ -86,7 +87,7 @@ func TestJobsWithHugePagesStallBelowTheBoundOfTheirCgroup(t *testing.T) {
 func TestTheGuardKillsOrLiftsTheStallOnlyIfMemoryIsStillShort(t *testing.T) {
 	for name, c := range map[string]struct {
 		other         uint64 // the memory of the job that is not the largest
-		killed, ends  bool   // the largest job: in an earlier step, and just after the pools are read
+		killed, ends  bool   // the largest job was killed earlier; it ends right after readPools
 		wantsItKilled bool
 	}{
 		"the largest job continues":                 {other: 60 * mib, wantsItKilled: true},

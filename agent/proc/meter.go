@@ -28,7 +28,8 @@ func (m memoryStat) charged() uint64 { return m.resident + m.huge }
 
 // readMemoryStat adds up the lines of memory.stat.
 func readMemoryStat(cgroup string) memoryStat {
-	// With only one reading of the swap, pages that move between the two files could count twice.
+	// Read the swap usage both before and after memory.stat. With a single reading, pages that are
+	// swapped in or out between the reads could count twice.
 	swap := filepath.Join(cgroup, "memory.swap.current")
 	swapBefore := bytesIn(swap)
 	s := numbersIn(filepath.Join(cgroup, "memory.stat"))
