@@ -32,7 +32,7 @@ type gitState struct {
 func newGitState(t *target) *gitState {
 	g := &gitState{dirs: map[string]gitPlace{}, staged: map[string]string{}}
 	if _, err := t.root.Lstat(partName(gitdir.Name, 0)); err == nil {
-		return g // the files come from an interrupted copy
+		return g // the existing files are from an interrupted copy, not an enclosing repository
 	}
 	if dir, err := t.root.Open("."); err == nil {
 		names, _ := dir.Readdirnames(1) // none if it is empty

@@ -126,7 +126,8 @@ type entry struct {
 	HostPath []byte `cbor:"12,keyasint,omitempty"`
 	// Whole, in the first entry, keeps a new directory from appearing if any file is unreadable.
 	Whole bool `cbor:"13,keyasint,omitempty"`
-	// Source, in the first entry, and Changed are for a volume's manifest. See VolumeSource.
+	// Source and Changed are recorded in a volume's manifest; see VolumeSource. Source is set only
+	// in the first entry.
 	Source  string `cbor:"30,keyasint,omitempty"`
 	Changed int64  `cbor:"31,keyasint,omitempty"`
 

@@ -39,7 +39,7 @@ type receiver struct {
 	onHost  bool        // it serves a Push
 	durable bool        // it flushes the files before it reports success
 	volume  *hostVolume // the volume that it seeds, or nil
-	sync    *hostSync   // or nil
+	sync    *hostSync   // nil unless it syncs a volume
 	cache   *cache      // or nil
 	guard   Guard       // or nil
 	note    func(string)
@@ -54,7 +54,7 @@ type receiver struct {
 	target     *target
 	names      names
 	git        *gitState // nil unless a Pull copies into an existing directory
-	old        dirs      // for comparing, like buf
+	old        dirs      // like buf, used only for comparing with existing files
 	buf        []byte
 	unreserved int64           // bytes that were requested since the last check of the disk
 	made       map[string]bool // directories that this copy has created, so that they have no old files
@@ -413,17 +413,18 @@ func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Roo
 }
 
 // looksCurrent reports whether an existing file can be skipped without reading it. Like rsync, it
-// compares size and time. A write through a memory map can change neither, so a download of a single
-// file always compares checksums.
+// compares size and modification time. A write through a memory map can leave both unchanged, so a
+// download of a single file always compares checksums.
 func (r *receiver) looksCurrent(i int, e *entry, there fs.FileInfo) bool {
-	if r.sync != nil { // the plan knows more, and has selected this file
+	if r.sync != nil { // the sync plan has already determined that this file must be sent
 		return false
 	}
 	needsChecksum := i == 0 && !r.onHost && e.Size > 0
 	return !needsChecksum && sameSizeAndTime(e, there)
 }
 
-// isWorthComparing reports whether an existing file may save enough of a transfer to be read.
+// isWorthComparing reports whether reading an existing file may save enough of the transfer to be
+// worth the cost.
 func isWorthComparing(e *entry, there fs.FileInfo) bool {
 	mayBeLongPrefix := there.Mode().IsRegular() && there.Size() >= minKept && there.Size() <= e.Size
 	return mayBeLongPrefix || sameSizeAndTime(e, there)

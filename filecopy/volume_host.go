@@ -18,8 +18,9 @@ type hostVolume struct {
 	owner volumedir.Owner
 	dir   string // as in model.Volume
 	path  string // absolute
-	// isRelayed means that the files come from another host, which also sends the side files. With
-	// staysStaged, the volume does not appear yet.
+	// isRelayed means that the files come from another host, which also sends rc's metadata files
+	// (PartSide). staysStaged means that the files remain in the staging directory afterward, so
+	// jobs cannot use the volume yet.
 	isRelayed, staysStaged bool
 }
 
@@ -145,9 +146,9 @@ func (v *hostVolume) adopt(chosen bool) error {
 	return v.owner.Save(v.dir, volumedir.Record{Created: !chosen})
 }
 
-// deletable returns the directory in which the user may delete below: the volume, or the staging
-// directory of an incomplete one. Package volumedir keeps the deletion from leaving that directory
-// through a symlink or a mount.
+// deletable checks that the user may delete the relative path below, and returns the directory that
+// contains it: the volume, or the staging directory of an incomplete volume. Package volumedir
+// keeps the deletion from leaving that directory through a symlink or a mount.
 func (v *hostVolume) deletable(below string) (volumedir.Stored, error) {
 	if below != "." && !isLocal(below) {
 		return volumedir.Stored{}, errMessage

@@ -33,7 +33,7 @@ type VolumePart uint8
 // The parts of a volume.
 const (
 	PartLive    VolumePart = iota // the directory that jobs mount
-	PartRetired                   // the directory that the marker names
+	PartRetired                   // the old copy that a move has renamed; see RetireVolume
 	PartStage                     // the staging directory, which only receives files
 	PartSide                      // rc's own files about the volume, such as its manifest
 )
@@ -101,8 +101,9 @@ func RetireVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, to [
 	return askMove(ctx, conn, dir, volumeRetire, moveRequest{To: to, Pending: pending}, o)
 }
 
-// RedirectVolume changes the marker of a retired volume. It fails unless the marker names the hosts
-// expect or to, so that only one of several concurrent moves can finish.
+// RedirectVolume changes the marker of a retired volume so that it names the hosts in to. It fails
+// unless the marker currently names either expect or to, so that only one of several concurrent
+// moves can finish.
 func RedirectVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, expect, to []string, pending bool, o Options) (VolumeStatus, error) {
 	return askMove(ctx, conn, dir, volumeRedirect, moveRequest{Expect: expect, To: to, Pending: pending}, o)
 }
@@ -148,10 +149,13 @@ func ListVolumePart(ctx context.Context, conn io.ReadWriteCloser, dir string, pa
 	return tree, nil
 }
 
-// RelayVolume makes the part to of a managed volume on another host, which Options.Relay must reach,
-// an exact and flushed copy of the part from. PartLive is assembled in PartStage, and appears only when
-// it is complete. If the volume exists there, only PartSide can be written, and the error otherwise
-// matches ErrTarget. The error can also be ErrInexact.
+// RelayVolume copies a part of a managed volume to the host that Options.Relay reaches. from
+// selects the part on this connection's host, and to selects the part on the destination. The copy
+// is exact and flushed to disk. PartLive is assembled in PartStage, and appears only when it is
+// complete.
+//
+// If the volume already exists on the destination, only PartSide can be written, and other parts
+// fail with an error that matches ErrTarget. The error can also be ErrInexact.
 func RelayVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from, to VolumePart, o Options) (Result, error) {
 	offer, err := requestOffer(ctx, newLink(conn), moveRequestFor(dir, volumeOffer, moveRequest{Part: from}), o)
 	if err != nil {
@@ -177,8 +181,8 @@ func RelayVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from,
 // movedError is the reply to a request for a volume that has left the host.
 type movedError struct{ to []string }
 
-// Error is what clients without rc volume move show. They must fail, or they would create the volume
-// again from outdated local files.
+// Error returns the message shown by clients that predate rc volume move. Their requests must fail,
+// or they would recreate the volume from outdated local files.
 func (e *movedError) Error() string {
 	return "the volume has moved to " + e.to[0] + "; with rc 0.9 or later, update its location by running: rc volume add"
 }
@@ -203,8 +207,9 @@ func checkNotMoved(path string) error {
 	return err
 }
 
-// checkOutsideMovedVolumes refuses a destination at or below a volume that has left this host.
-// Creating that directory would turn off its marker, and jobs with the old location would mount it.
+// checkOutsideMovedVolumes refuses a destination at or below a volume that has left this host. The
+// marker of a move applies only while the volume's directory is absent. If a copy recreated the
+// directory, jobs that still use the old location would mount it.
 func checkOutsideMovedVolumes(to string) error {
 	to, err := expandHome(to)
 	if err == nil {

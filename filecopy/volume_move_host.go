@@ -23,7 +23,8 @@ import (
 
 const (
 	probePrefix = ".rc-probe-"
-	// probeLifetime is when a probe counts as abandoned. A move needs its probe for seconds.
+	// probeLifetime is the age at which a probe file counts as abandoned. A move needs its probe
+	// for only a few seconds.
 	probeLifetime = time.Hour
 	// markerWait limits the wait for a sync, or for another process that changes the marker.
 	markerWait = 5 * time.Second
@@ -100,7 +101,8 @@ func (v *hostVolume) trace(probe string) (VolumeStatus, error) {
 	return status, nil
 }
 
-// openPart returns the source for a part, which counts everything that it cannot send as unread.
+// openPart returns a source that reads a part of the volume. The source counts every file that it
+// cannot send as unread, including special files.
 func (v *hostVolume) openPart(part VolumePart, o Options) (*source, error) {
 	var files fileSystem = &localFiles{}
 	dir := v.path
@@ -194,7 +196,7 @@ func (v *hostVolume) accept(ctx context.Context, l *link, part VolumePart, o Opt
 	}
 	err := stop(r.run(ctx))
 	if err == nil && part == PartLive {
-		_ = v.whileLocked(context.WithoutCancel(ctx), v.removeIdleMarker) // it has no effect while the directory exists
+		_ = v.whileLocked(context.WithoutCancel(ctx), v.removeIdleMarker) // a leftover marker is harmless while the directory exists
 	}
 	return err
 }
@@ -301,7 +303,8 @@ func (v *hostVolume) restore(ask moveRequest) error {
 	return volumedir.RemoveMarker(v.path)
 }
 
-// probePath has the form of partName, so that listings and copies skip the file.
+// probePath returns the path of a probe file. The name looks like that of a partial file (see
+// partName), so that listings and copies skip it.
 func (v *hostVolume) probePath(probe string) string {
 	return filepath.Join(v.path, fmt.Sprintf("%s%.32x%s", probePrefix, probe, partSuffix))
 }

@@ -22,7 +22,7 @@ type SyncState uint8
 
 // The values are part of the protocol.
 const (
-	SyncUnreported  SyncState = iota // by a host of 0.9.0; see VolumeTrace.Syncing
+	SyncUnreported  SyncState = iota // the host runs 0.9.0; see VolumeTrace.Syncing
 	SyncComplete                     // also if the volume was never synced
 	SyncRunning                      // a sync is changing the files, or its client has stopped responding
 	SyncInterrupted                  // no job can use the copy until a sync completes
@@ -53,7 +53,8 @@ func (s *VolumeSource) WriteManifest(file string) error {
 	return manifest.Write(file, manifest.Header{Source: s.ID}, records)
 }
 
-// stamp adds to a list what the host needs for its manifest. s can be nil.
+// stamp adds the source ID and the files' ctimes to a file list, for the host's manifest. s can be
+// nil.
 func (s *VolumeSource) stamp(list *source) {
 	if s == nil {
 		return
@@ -129,14 +130,14 @@ type SyncPlan struct {
 	// VolumeSource.EstimatePlan.
 
 	Loss *SyncLoss `cbor:"14,keyasint,omitempty"`
-	// Linked are the source's links to outside paths, in whose place the host keeps files that rc did
-	// not upload.
+	// Linked are symlinks in the source that point outside it, where the host instead has files
+	// that rc did not upload. The sync keeps those files.
 	Linked SyncFiles `cbor:"15,keyasint,omitzero"`
 }
 
 // SyncLoss measures the data that a sync removes from a volume. The sizes are in bytes.
 type SyncLoss struct {
-	// Total is the size of the volume before the sync, without the files that only jobs have.
+	// Total is the size of the volume before the sync, excluding files that jobs have added.
 	Total int64 `cbor:"1,keyasint,omitempty"`
 	// Deleted is the size of the deleted files that were not renamed.
 	Deleted int64 `cbor:"2,keyasint,omitempty"`
@@ -148,9 +149,10 @@ type SyncLoss struct {
 	TruncatedBy int64     `cbor:"5,keyasint,omitempty"`
 }
 
-// EstimatePlan repeats the planning of a host that has reported a plan without a Loss. there lists
-// the volume, and manifestFile is the client's copy of the manifest. If that copy is missing or
-// does not explain the host's plan, every file on the host counts as uploaded.
+// EstimatePlan recomputes a plan on the client, for an older host that has reported one without a
+// Loss. there is the listing of the volume on the host, and manifestFile is the client's copy of
+// the manifest. If that copy is missing or leads to a different plan than the host's, every file on
+// the host counts as uploaded.
 func (s *VolumeSource) EstimatePlan(reported SyncPlan, there VolumeTree, manifestFile string, how SyncOptions) (SyncPlan, error) {
 	local, err := seedSource(s.Dir, s.Tree, nil)
 	if err != nil {
@@ -189,8 +191,8 @@ func (s *VolumeSource) EstimatePlan(reported SyncPlan, there VolumeTree, manifes
 // Changes returns the number of files and directories that the sync changes.
 func (p SyncPlan) Changes() int { return p.Added.Count + p.Replaced.Count + p.Deleted.Count + p.Dirs }
 
-// exceeds reports whether the plan is more destructive than an earlier one. The rest of an
-// interrupted plan is not.
+// exceeds reports whether p is more destructive than the approved plan. The work that remains after
+// an interrupted sync does not exceed the plan that was approved for it.
 func (p SyncPlan) exceeds(approved SyncPlan) bool {
 	switch {
 	case p.Changes() > 0 && approved.Changes() == 0:
@@ -223,7 +225,8 @@ func SyncVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from *
 		return plan, 0, stop(err)
 	}
 	s := &sender{link: l, source: source, report: func(p Progress) {
-		if how.Approved != nil { // unchanged files would make the sync look almost complete
+		// Count only the bytes to send. Unchanged files would make the sync look almost complete.
+		if how.Approved != nil {
 			p.Total = max(how.Approved.Bytes, p.Sent)
 			p.Done = p.Sent
 			o.Progress(p)

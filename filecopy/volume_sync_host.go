@@ -46,7 +46,7 @@ func (v *hostVolume) syncState() SyncState {
 	}
 	lock, err := volumedir.TryLockSync(v.path)
 	if err != nil {
-		return SyncInterrupted // a sync could not take the lock either
+		return SyncInterrupted // no sync can be running if the lock is unusable
 	}
 	if lock == nil {
 		return SyncRunning
@@ -66,8 +66,8 @@ func (s *hostSync) unlock() {
 
 func (s *hostSync) isPreview() bool { return s.how.Approved == nil }
 
-// skips reports whether the receiver must leave a listed path alone. It visits all directories, to
-// make the read-only ones writable.
+// skips reports whether the receiver must leave a listed path alone. Except in a preview, it never
+// skips a directory, because the receiver must make read-only directories writable.
 func (s *hostSync) skips(e *entry) bool {
 	return s.isPreview() || (e.Type != typeDir && !s.plan.send[string(e.Path)])
 }
@@ -170,7 +170,8 @@ func (r *receiver) planSync(ctx context.Context) error {
 		return err
 	}
 	r.sync.plan = p
-	// The files in another mount would look like a job's, and --force is not meant for them.
+	// Refuse if another file system is mounted inside the volume. Its files would look like files
+	// that a job wrote, and --force must not overwrite or delete them.
 	if p.Foreign.Count > 0 || (p.NoManifest && p.Deleted.Count > 0) {
 		if err := r.sync.volume.checkClear(ctx, "."); err != nil {
 			return err
@@ -365,8 +366,8 @@ func storedRecord(root *os.Root, e *entry) (manifest.Record, error) {
 	return record, nil
 }
 
-// writeSeedManifest replaces the manifest of any earlier volume in the same directory. A seed without
-// a source gets none.
+// writeSeedManifest writes the manifest of a newly seeded volume, replacing that of any earlier
+// volume in the same directory. A volume that was seeded without a VolumeSource gets no manifest.
 func (r *receiver) writeSeedManifest() error {
 	dir, source := r.volume.path, r.list[0].Source
 	file := volumedir.ManifestFile(dir)
@@ -381,7 +382,7 @@ func (r *receiver) writeSeedManifest() error {
 	}
 	var records []manifest.Record
 	for _, e := range r.list[1:] {
-		if len(e.HostPath) > 0 { // a job's result
+		if len(e.HostPath) > 0 { // copied from a job's results on the host, not uploaded
 			continue
 		}
 		record, err := storedRecord(r.target.root, &e)

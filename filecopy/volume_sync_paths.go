@@ -11,9 +11,10 @@ import (
 	"rcd/internal/volumedir"
 )
 
-// This file plans the sync of some paths in an output volume. Jobs write all of its files, so there is
-// no third version to compare with: the paths become what the client has. The volume has a manifest
-// only while such a sync is unfinished, and its records are the paths that may be a mix.
+// This file plans the sync of selected paths in an output volume. Jobs write all files in such a
+// volume, so no manifest provides a base for a three-way comparison: the client's version simply
+// replaces the selected paths. The volume has a manifest only while such a sync is unfinished. Its
+// records list the paths that may contain a mix of old and new files.
 
 // revisionPathSync is the first protocol revision that supports SyncOptions.Only.
 const revisionPathSync = 6
@@ -60,7 +61,8 @@ func planPathSync(list []entry, old *volumeManifest, there map[string]manifest.V
 	if interrupted {
 		p.Unfinished = p.old.topPending()
 	}
-	// Completing a sync lets jobs use the volume again.
+	// Completing this sync lets jobs use the volume again, so it must also cover every path that an
+	// interrupted sync left unfinished.
 	for _, name := range p.Unfinished {
 		if how.Approved != nil && !(&SyncPaths{Paths: how.Only.Paths}).Covers(string(name)) {
 			return nil, fmt.Errorf("the sync of %q in the volume was interrupted; finish that one first", name)
@@ -76,7 +78,7 @@ func (p *syncPlanner) planPathUpload(e *entry) error {
 	case looksEqual(there, local):
 	case exists && !p.Only.Covers(name):
 		return fmt.Errorf("%q is not a directory in the volume; sync that path instead", name)
-	case there.Kind != local.Kind: // planPathRemovals clears the way
+	case there.Kind != local.Kind: // planPathRemovals removes any entry of the other type
 		p.planUpload(e, &p.Added)
 	default:
 		p.planUpload(e, &p.Replaced)

@@ -13,7 +13,7 @@ import (
 	"rcd/internal/volumedir"
 )
 
-// syncPaths is call for the paths of an output volume.
+// syncPaths is like syncedVolume.call, but syncs only the given paths of an output volume.
 func (v syncedVolume) syncPaths(paths string, approved *SyncPlan, cut bool) (SyncPlan, error) {
 	only := &SyncPaths{Keep: [][]byte{[]byte("train/kept")}}
 	for name := range strings.FieldsSeq(paths) {

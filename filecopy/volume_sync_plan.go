@@ -15,7 +15,8 @@ import (
 // This file decides what a sync changes. It compares three versions of each path: the client's, the
 // one in the manifest, and the one on the host.
 
-// maxSources limits manifest.Header.Current. A forgotten source needs --force for its next edit.
+// maxSources limits the number of sources in manifest.Header.Current. A source that has been
+// dropped from that set needs --force the next time it changes the volume.
 const maxSources = 256
 
 // volumeManifest is the host's manifest of a volume.
@@ -70,7 +71,9 @@ func looksEqual(a, b manifest.Version) bool {
 	return a.Equal(b)
 }
 
-// isUploaded reports whether rc wrote the version that is on the host, or may treat it so.
+// isUploaded reports whether the file on the host is a version that rc uploaded, according to its
+// manifest record. If the record has no stored version or is pending, a match with the client's
+// version counts too.
 func isUploaded(r manifest.Record, there manifest.Version) bool {
 	if r.Stored != nil && r.Stored.Equal(there) {
 		return true
@@ -115,7 +118,8 @@ func planSync(list []entry, old *volumeManifest, there map[string]manifest.Versi
 	return p, nil
 }
 
-// recorded returns the old record of a path. Its ctime means nothing to another source.
+// recorded returns the record of a path in the old manifest. It clears the ctime if the manifest
+// came from another source, because ctimes from different directories are not comparable.
 func (p *syncPlanner) recorded(name string) (manifest.Record, bool) {
 	r, known := p.old.records[name]
 	if p.old.Source != p.next.Source {
@@ -138,12 +142,12 @@ func (p *syncPlanner) planListed(e *entry) {
 	hasLinkTarget := exists && e.isOutside() && there.Kind != manifest.Link && !uploaded
 
 	switch {
-	case hasLinkTarget: // rc volume add advises copying it there with rc cp -L
+	case hasLinkTarget: // rc volume add advises uploading the link's target with rc cp -L
 		p.Linked.add(name)
 		p.linked[name] = true
 		next.Stored = &manifest.Version{}
 		p.next.records[name] = next
-	case !exists, there.Kind != next.Local.Kind: // planRemovals clears the way
+	case !exists, there.Kind != next.Local.Kind: // planRemovals removes any entry of the other type
 		p.planUpload(e, &p.Added)
 	case e.Type == typeDir:
 		p.next.records[name] = next
@@ -276,8 +280,9 @@ func (p *syncPlanner) isLinked(name string) bool {
 	return false
 }
 
-// retyped returns the path at or above name that the client has with another type, or "". The client
-// must not have name with the host's type.
+// retyped returns name or its ancestor if that path has a different file type on the client than on
+// the host, and "" otherwise. The caller must have ruled out that name has the same type on both
+// sides.
 func (p *syncPlanner) retyped(name string) string {
 	for above := name; above != "."; above = path.Dir(above) {
 		if e := p.local[above]; e != nil && (above == name || e.Type != typeDir) {
