@@ -139,7 +139,7 @@ func (t *txn) dispatch(c command.Command) outcome {
 	case *command.ResultsDelete:
 		return t.resultsDelete(b)
 	case *command.CARotate, *command.LeaderTransfer, *command.VolumeDelete:
-		return outcome{} // only audits need them
+		return outcome{} // these commands exist only for the audit log
 	case *command.BackupPart:
 		return t.backupPart(b)
 	case *command.BackupRestore:

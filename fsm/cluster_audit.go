@@ -89,10 +89,10 @@ func (v *View) auditedBody(c command.Command) any {
 		return &command.SignIn{Name: b.Name, Issuer: b.Issuer}
 	case *command.VolumeDelete:
 		if c.Caller.Role != model.RoleAdmin {
-			return nil // any user could displace all records by deleting their own volumes
+			return nil // otherwise any user could flush the audit log by deleting their own volumes
 		}
 		if b.Account == "" && v.meta.Feature >= LevelClearings {
-			return nil // so could one rc volume clear with thousands of paths
+			return nil // one rc volume clear with thousands of paths could flush it too
 		}
 		return b
 	case *command.IssuerSet, *command.IssuerRemove, *command.PersonSet, *command.LeaderTransfer:

@@ -56,7 +56,8 @@ func (v *View) TimeAfter(atMS, uptimeMS int64) int64 {
 	return endMS
 }
 
-// TimeBefore returns the cluster time that is uptimeMS of uptime before atMS.
+// TimeBefore returns the cluster time that lies uptimeMS before atMS, counting only uptime. It
+// skips the gaps in which the cluster had no leader.
 func (v *View) TimeBefore(atMS, uptimeMS int64) int64 {
 	startMS := atMS - uptimeMS
 	for _, g := range slices.Backward(v.meta.Gaps) {

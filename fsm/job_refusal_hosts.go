@@ -193,8 +193,8 @@ type barredHosts struct {
 	refused, shunned, foreign []hostCause
 	diskFull, noEngine        []hostCause
 	lent                      bool // a host in foreign accepts guest jobs
-	awaitsRoom                bool // the job will try the hosts in refused again
-	awaitsFileServer          bool // the same
+	awaitsRoom                bool // the job waits for disk space, then retries the hosts in refused
+	awaitsFileServer          bool // likewise, but it waits for a file server
 }
 
 // bar reports whether a group, refusal or missing ability excludes the surveyed job from a device,

@@ -12,8 +12,9 @@ import (
 // levelFileServers is the feature level from which the rules of this file apply.
 const levelFileServers = 9
 
-// reportedPauseMS is the pause of a job whose host still reports an unresponsive file system. The
-// host announces a recovery, so this matters only if the report concerns another file system.
+// reportedPauseMS is how long a job waits before it retries a host that still reports an
+// unresponsive file system. Normally the host's report of a recovery ends the wait sooner. The full
+// pause elapses only if the reported file system is not the one that the job needs.
 const reportedPauseMS = 60 * minuteMS
 
 // MountFaults returns the file systems and volumes that a host reports as unavailable.
@@ -67,8 +68,9 @@ func (v *View) awaitingFileServerOn(host string) (jobs []*model.Job) {
 	return jobs
 }
 
-// mayHaveMistypedVolume reports whether a host lacks a volume that the job has never had. Such a job
-// does not wait for a host that it is pinned to.
+// mayHaveMistypedVolume reports whether a refusal may be due to a mistyped volume directory: the
+// directory is unusable, and the job has never run. Such a job does not keep waiting for a host
+// that it is pinned to.
 func (v *View) mayHaveMistypedVolume(j *model.Job, cause model.Refusal) bool {
 	return v.meta.Feature >= levelFileServers && cause == model.RefusalDirectory && !j.Phase().RanBefore
 }

@@ -13,7 +13,8 @@ import (
 // The state machine keeps no registry of volumes. model.JobSpec.SelectHosts restricts a selector
 // to the hosts of a job's volumes, and this file covers the jobs that bypass selectors.
 
-// levelMultiNodeAdvice changes the text of a rejection, which older logs must reproduce exactly.
+// levelMultiNodeAdvice is the feature level from which a rejection includes multiNodeAdvice. The
+// change needs a level because replaying an older Raft log must reproduce the old text exactly.
 const levelMultiNodeAdvice = 10
 
 // checkVolumeHost rejects a job that is tied to a host without one of its volumes.
@@ -63,7 +64,9 @@ func multiNodeAdvice(s *model.JobSpec, hosts []string) string {
 		name := short(v.Path)
 		omit = append(omit, "--volume "+textfmt.ShellWord(name+"="))
 		add := "rc volume add " + textfmt.ShellWord(name) + " --on HOST,HOST"
-		if v.Mode != model.VolumeReadOnly || strings.HasPrefix(v.Dir, "/") { // rc copies its own read-only volumes
+		// rc can copy only managed read-only volumes to several hosts. Others need a shared
+		// directory.
+		if v.Mode != model.VolumeReadOnly || strings.HasPrefix(v.Dir, "/") {
 			add += " --dir DIR"
 		}
 		share = append(share, add)

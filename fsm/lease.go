@@ -92,7 +92,7 @@ func (t *txn) owned(number uint64, by, identity string, admin bool) (*model.Job,
 // NotOwner returns the message for a caller who does not own a job.
 func NotOwner(j *model.Job, identity string) string { return NotOwnerAs(j, identity, "") }
 
-// NotOwnerAs is NotOwner for a caller with the submitter name by, which can be empty.
+// NotOwnerAs is like NotOwner, but also takes the caller's submitter name, by, which can be empty.
 func NotOwnerAs(j *model.Job, identity, by string) string {
 	if identity != j.Identity && by == j.Submitter {
 		return "job " + j.ID() + " was submitted by " + j.Submitter + " with another token; use that token, or ask an administrator"
@@ -104,8 +104,8 @@ func NotOwnerAs(j *model.Job, identity, by string) string {
 	return text + "; ask " + j.Submitter + " or an administrator"
 }
 
-// OwnerAdvice returns the end of a refusal, from "; " on, that tells a caller how to act as the
-// owner of a job. It returns "" if the caller is known to be somebody else.
+// OwnerAdvice returns a suffix for a rejection message that tells the caller how to act as the
+// job's owner. The suffix starts with "; ". It is "" if the caller is known to be somebody else.
 func OwnerAdvice(j *model.Job, identity, by string) string {
 	switch {
 	case identity == j.Identity:

@@ -159,7 +159,8 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 			quarantine(model.ReasonRegistration, "job "+j.ID()+": "+e.reason)(t, d)
 		}
 		byHost := t.meta.Feature >= levelBlame && row.Origin == model.OriginHost && row.State != model.JobSucceeded
-		if slices.Contains(row.Devices, d.ID) && !byHost && !b.DiskFull && !d.IsSlot() { // otherwise it may be another device of the hold
+		// d can belong to the job's hold without being one of the devices that the job used.
+		if slices.Contains(row.Devices, d.ID) && !byHost && !b.DiskFull && !d.IsSlot() {
 			t.updateSuspect(d, &row, ranMS)
 		}
 	})

@@ -67,7 +67,8 @@ const (
 	WaitClaimed WaitCode = "claimed"
 	// WaitPreemptible: the job is preemptible, so it starts only on devices that no ordinary job can use.
 	WaitPreemptible WaitCode = "preemptible"
-	// WaitVolume means that other suitable hosts lack the job's volumes. Devices are idle there.
+	// WaitVolume means that other suitable hosts lack the job's volumes. The reason's Devices are
+	// idle devices on those hosts.
 	WaitVolume WaitCode = "volume"
 )
 
@@ -459,7 +460,8 @@ func (v *View) busy(s *survey, held []candidate, nowMS int64) WaitReason {
 		return r
 	}
 	r.Message = v.busyText(s, held)
-	// One holder among many matters only if it explains the wait, or can be asked to end a hold.
+	// Name one of the holders only if that helps: it explains the wait, or the user could ask the
+	// holder to end a hold.
 	needsSeveral := s.job.PerHost() > 1 || s.job.Hosts > 1
 	if remark != "" || needsSeveral || first.Note != "" {
 		r.Message += "; " + first.Device + " is " + holder
@@ -515,8 +517,9 @@ func (v *View) outOfPool(out []candidate, nowMS int64) WaitReason {
 	return r
 }
 
-// SuspectCause returns model.Device.Suspect for display, or "" for a device that is not suspect.
-// Quick failures do not show whether the device or the programs are at fault.
+// SuspectCause formats a stored model.Device.Suspect value for display, or returns "" if the device
+// is not suspect. It adds a caveat, because quick failures do not show whether the device or the
+// programs are at fault.
 func SuspectCause(stored string) string {
 	if stored == "" {
 		return ""

@@ -8,9 +8,9 @@ import (
 	"rcd/model"
 )
 
-// volumeReasons explains that its volumes keep a job off other suitable hosts. If the job could
-// start there now, the reason lists one idle device on each of those hosts. It omits the volumes'
-// paths, because other users can read it.
+// volumeReasons returns a WaitVolume reason if a job's volumes keep it off other suitable hosts. If
+// the job could otherwise start there now, the reason lists one idle device on each of those hosts.
+// The message omits the volumes' paths, because other users can read it.
 func (v *View) volumeReasons(s *survey, nowMS int64) []WaitReason {
 	volumeHosts, restricted := s.job.Volumes.Hosts()
 	if !restricted || len(s.limit) > 0 {

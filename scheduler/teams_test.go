@@ -310,9 +310,9 @@ func (p *preemption) teamsPass() {
 				return
 			}
 			if i := slices.IndexFunc(p.claimants, func(k *model.Job) bool { return k.Number == number }); i >= 0 {
-				j := p.claimants[i] // first sorts them
+				j := p.claimants[i] // read it before p.first sorts the claimants
 				p.keptReservation()
-				if p.promised != p.s.Promised() { // first would go on to the promise if the sets are equal
+				if p.promised != p.s.Promised() { // with equal sets, p.first would go on to the promise
 					p.first()
 				}
 				p.checkElsewhere(j, ids)

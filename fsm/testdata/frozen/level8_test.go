@@ -8,7 +8,8 @@ import (
 	"rcd/model"
 )
 
-// TestWholeLogsFromLevel8 records the level 8 rules that the release tests only in other packages.
+// TestWholeLogsFromLevel8 records logs for the level 8 rules that the release's fsm tests do not
+// cover.
 func TestWholeLogsFromLevel8(t *testing.T) {
 	t.Run("a long outage is reported if the previous leader sent webhooks", func(t *testing.T) {
 		l := hostsThatServe(t, "a")

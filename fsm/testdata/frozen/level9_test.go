@@ -7,7 +7,8 @@ import (
 	"rcd/model"
 )
 
-// TestWholeLogsFromLevel9 records the level 9 rules that the release tests only in other packages.
+// TestWholeLogsFromLevel9 records logs for the level 9 rules that the release's fsm tests do not
+// cover.
 func TestWholeLogsFromLevel9(t *testing.T) {
 	t.Run("transfers and an administrator's deletions are audited", func(t *testing.T) {
 		l := volumeLog(t)
