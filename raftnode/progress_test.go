@@ -144,8 +144,9 @@ func (c conditions) checkProgress(_ *testing.T, r *rig) {
 	r.wantWrite("a full restart", c.bound())
 }
 
-// A near follower wins, and needs a slow, distant one for its quorum. Without a spare connection,
-// neither its first heartbeat nor its first entry is acknowledged within the lease.
+// A nearby follower wins the election, and needs a slow, distant follower for its quorum. Without a
+// spare connection, the distant follower acknowledges neither the winner's first heartbeat nor its
+// first entry before the leader lease expires.
 func TestAWinnerKeepsItsLeaseWithASlowAndDistantFollower(t *testing.T) {
 	c := conditions{controllers: 5, roundTrip: 150 * time.Millisecond, sync: 250 * time.Millisecond, minority: true}
 	for range 5 {

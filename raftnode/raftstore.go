@@ -138,7 +138,7 @@ func (s *raftStore) StoreLogs(logs []*raft.Log) error {
 // DeleteRange implements raft.LogStore.
 func (s *raftStore) DeleteRange(from, to uint64) error {
 	err := s.do(writeAccess, func() error { return s.logStore.DeleteRange(from, to) })
-	if s.backlog.replay().Active { // the end of the log may be gone
+	if s.backlog.replay().Active { // the deletion may have removed entries that the replay waits for
 		s.backlog.limitInherited(s.lastCommand(0).Index)
 	}
 	return err

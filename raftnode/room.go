@@ -125,9 +125,10 @@ func (r *reserve) keep() error {
 	return nil
 }
 
-// leavesLastBytes reports whether to postpone extending the reserve, which has left bytes and should
-// have wanted bytes. An agent on a full disk frees a little space to run rc volume clear, and the
-// reserve must not take it. If free is 0, extending is worth a try, since root may have extra blocks.
+// leavesLastBytes reports whether to postpone extending the reserve because the disk is almost
+// full. left is the reserve's current size, and wanted is its target size. On a full disk, the
+// agent frees a little space to run rc volume clear, and the reserve must not take that space. If
+// free is 0, extending is still worth a try, since root may be able to use reserved blocks.
 func leavesLastBytes(free, left, wanted int64) bool {
 	return free > 0 && free < 2*lowDiskBytes && left >= wanted/2
 }

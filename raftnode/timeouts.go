@@ -79,7 +79,8 @@ func (r *instance) signalled(leads bool) {
 func (r *instance) watchElections(ctx context.Context) {
 	last := Leader{Term: max(r.raft.CurrentTerm(), 1)} // a new cluster's first election is for term 2
 	var leaderSince, termSince time.Time
-	// These count changes of the term, so terms that this node missed while it was down count as one.
+	// These variables count observed term changes, so all terms that this node missed while it was
+	// down count as one.
 	var leaderless, unsettled int
 	for clock.Tick(ctx, watchInterval) == nil {
 		_, id := r.raft.LeaderWithID()

@@ -147,8 +147,8 @@ func (h *Hub) GPULoads(hosts []string) map[string]map[string]wire.GPULoad {
 	return all
 }
 
-// Storage returns the last wire.Heartbeat.Storage of those of the hosts that are attached, by host. The caller
-// must not change the reports.
+// Storage returns the latest storage report of each attached host among hosts, keyed by host. The
+// caller must not modify the reports.
 func (h *Hub) Storage(hosts []string) map[string]*wire.StorageReport {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -29,9 +29,9 @@ const (
 	// pushWait is how long an agent stays connected to a follower that has no leader. It is about
 	// the duration of an election.
 	pushWait = time.Second
-	// backoffMin and backoffMax limit the pause after a failed attempt. Agents that lost their
-	// leader must not reconnect all at once, but soon enough. In a large cluster, the spread
-	// replaces backoffMax.
+	// backoffMin and backoffMax limit the pause after a failed attempt, so that agents that have
+	// lost their leader reconnect soon but not all at once. In a large cluster, the upper limit is
+	// the ReconnectSpread instead of backoffMax.
 	backoffMin = 50 * time.Millisecond
 	backoffMax = 500 * time.Millisecond
 	// refusedPause is the pause after a refusal, which needs an operator.
@@ -165,13 +165,13 @@ func (l *Link) Run(ctx context.Context) {
 	defer l.services.shut()
 	defer l.watches.shut()
 	pause := backoffMin
-	var announced wire.Announcement // the last one that the link has followed
+	var announced wire.Announcement // the last announcement that the link has followed
 	retrying := false               // the attempt is on the route of a session that has just broken
 	for ctx.Err() == nil {
 		if leader, from, since, ok := l.watches.take(); ok {
 			l.log.Info("a new leader was announced", "leader", leader.Leader, "term", leader.Term, "controller", from)
 			l.bulk.drop()
-			repeated := leader == announced // by another controller
+			repeated := leader == announced // another controller has announced the same leader
 			announced, retrying = leader, false
 			if !repeated && !l.awaitTurn(ctx, leader.Addr, since) {
 				continue
@@ -191,7 +191,7 @@ func (l *Link) Run(ctx context.Context) {
 		}
 		l.logResult(to, end)
 		if leaderLost := end.deposed || (retrying && !end.welcomed); leaderLost {
-			l.awaitTurn(ctx, "", time.Now()) // all other hosts have lost it too
+			l.awaitTurn(ctx, "", time.Now()) // all other hosts have lost the leader too
 		}
 		retrying = false
 		switch {
@@ -201,7 +201,8 @@ func (l *Link) Run(ctx context.Context) {
 				continue
 			}
 			if !end.deposed && l.spread.period() > 0 {
-				// If only this connection has failed, there is no reason to wait for a turn.
+				// Retry the same route without waiting for a turn. If only this connection has
+				// failed, no other hosts are reconnecting.
 				l.book.lead(to, "")
 				retrying = true
 			}
@@ -211,7 +212,7 @@ func (l *Link) Run(ctx context.Context) {
 				continue
 			}
 		case errors.Is(end.err, errNoLeader):
-			pause = max(backoffMin, l.spread.period()) // the session has already waited
+			pause = max(backoffMin, l.spread.period()) // the session has already waited for a leader
 		case end.refused != nil:
 			l.sleep(ctx, refusedPause)
 			continue
@@ -221,8 +222,8 @@ func (l *Link) Run(ctx context.Context) {
 	}
 }
 
-// nextRoute returns the route of the next attempt. Unless one is planned, it prefers that of a dial
-// that has succeeded late.
+// nextRoute returns the route for the next attempt. If no route is planned, it prefers one that
+// already has an open connection, left by a dial that succeeded after the link had stopped waiting.
 func (l *Link) nextRoute() Route {
 	if kept, ok := l.dials.keptRoute(); ok && l.book.planned == (Route{}) {
 		l.book.lead(kept, "")
@@ -230,8 +231,9 @@ func (l *Link) nextRoute() Route {
 	return l.book.avoidTieBreaker(l.book.next(), l.watches.down)
 }
 
-// awaitTurn waits for a random part of a spread that began at since. It returns false if ctx has ended,
-// or if a leader was announced whose address is not leader.
+// awaitTurn staggers reconnections in a large cluster. It waits until a random point in the
+// ReconnectSpread period that began at since. It returns false if ctx ends, or if a leader with an
+// address other than leader is announced.
 func (l *Link) awaitTurn(ctx context.Context, leader string, since time.Time) bool {
 	if l.spread.period() == 0 {
 		return true
@@ -257,9 +259,9 @@ func (l *Link) sleep(ctx context.Context, d time.Duration) {
 	_ = clock.Sleep(ctx, jitter(d))
 }
 
-// planRoute plans the route to the leader that the controller at from has announced. If there is no
-// direct one, that controller forwards the connection without the usual wait, because it has just had
-// contact with the leader.
+// planRoute plans the route to a leader that the controller at address from has announced. If the
+// leader is not directly reachable, the route goes through that controller without the usual wait,
+// because the controller has just been in contact with the leader.
 func (l *Link) planRoute(ctx context.Context, leader wire.Announcement, from string) {
 	direct, through := Route{Addr: leader.Addr}, Route{Addr: leader.Addr, Through: from}
 	switch {
@@ -388,13 +390,14 @@ func DialWatch(ctx context.Context, d *mux.Dialer, addr string) (net.Conn, error
 	return conn, nil
 }
 
-// dialer returns the function that opens a connection for control.
+// dialer returns a function that opens a control connection over a route.
 func (l *Link) dialer(to Route) dialFunc {
 	return func(ctx context.Context) (net.Conn, error) { return l.config.Dial(ctx, to, false) }
 }
 
-// patience returns how long the link waits for a dial without progress. In a large cluster, a slow
-// controller is more likely busy than dead, and each other way to the leader costs more handshakes.
+// patience returns how long the link waits for a dial that makes no progress. It waits longer in a
+// large cluster, where a slow controller is more likely busy than dead, and trying other routes to
+// the leader would only add handshakes.
 func (l *Link) patience(to Route) time.Duration {
 	timeout := dialTimeout
 	if to.Through != "" {

@@ -29,14 +29,14 @@ type linkSession struct {
 	leaderWait *time.Timer // runs while the follower has no usable leader
 	other      Route       // to the leader that it names, after another route has just failed
 	direct     *time.Timer // runs while the session is through a follower
-	// directReady is closed when a direct connection to the leader is kept. It is nil unless the session
-	// waits to use other, or is through a follower.
+	// directReady is closed once an unused direct connection to the leader is available. It is nil
+	// unless the session is waiting to switch to the route in other, or runs through a follower.
 	directReady <-chan struct{}
 	leader      string // address for directReady
 	tasks       chan task
 	facts       FactBook
 	faults      map[model.Fault]faultState
-	drain       *drainCall // pending
+	drain       *drainCall // the drain request that awaits a response, or nil
 
 	ready    []model.ServiceReport // in the last heartbeat after the welcome
 	reported []wire.ReportedJob    // in the last heartbeat
@@ -374,8 +374,8 @@ type DiskHandler interface {
 	LowDisk() *wire.LowDisk
 }
 
-// StorageHandler is a Handler that reports wire.Heartbeat.Storage. It must not block. It returns the same
-// pointer until the report changes, and nil before the first.
+// StorageHandler is a Handler that provides wire.Heartbeat.Storage. Storage must not block. It
+// returns the same pointer until the report changes, and nil until the first report is ready.
 type StorageHandler interface {
 	Storage() *wire.StorageReport
 }

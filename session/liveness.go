@@ -318,9 +318,10 @@ func waiting(view Table, lease *model.Lease) bool {
 	return waits || j.AwaitsFiles()
 }
 
-// addSilent adds the silence of an agent without a session if it would change the lease table. An
-// idle log must stay idle, also during a mass silence that waits for an operator. No agent counts
-// as detached before expected, the end of the spread.
+// addSilent adds an agent without a session to sweep.Silent, but only if that would change the
+// lease table. An idle cluster must not append to the Raft log, even while many hosts are
+// unreachable and await an operator's decision. No agent counts as detached before expected, when
+// the ReconnectSpread period ends.
 func (l *Liveness) addSilent(sweep *command.Sweep, now, expected time.Time, view Table, leases []*model.Lease, agent *model.Agent, c *Contact, settings model.Settings, term uint64, ordered func(job, lease uint64) bool, withheld bool) {
 	detached := expected
 	if c != nil {
