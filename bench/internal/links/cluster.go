@@ -39,9 +39,9 @@ type cluster struct {
 	site     *sandbox.Site
 	programs string
 	voters   []string // the controllers that run
-	port     int      // of the controllers
+	port     int      // the port on which the controllers listen
 	agents   []string // the hosts that run
-	gpus     int      // of each host
+	gpus     int      // GPUs per host
 	servers  map[string]*sandbox.Server
 }
 
@@ -68,7 +68,7 @@ func (c *cluster) start(ctx context.Context, mbit int) error {
 	return c.startServers(ctx)
 }
 
-// connect creates a machine on the switch.
+// connect creates a machine's network namespace and attaches it to the bridge named "switch".
 func (c *cluster) connect(ctx context.Context, machine string) error {
 	return c.shell(ctx, fmt.Sprintf(`ip netns add %[1]s
 		ip link add %[1]s up master switch type veth peer name eth0 netns %[1]s

@@ -20,17 +20,19 @@ import (
 	"rcd/internal/testing/sandbox"
 )
 
-// DistantBaseline is the commit of version 0.9.0, to which the goals of RunDistant refer.
+// DistantBaseline is the commit of version 0.9.0, the baseline for RunDistant's goals.
 const DistantBaseline = "416bb32e"
 
 const (
 	roundTrip = 60 * time.Millisecond
-	// stagger separates overlapping runs. It exceeds the time that any tool needs after a job.
+	// stagger is the delay between the starts of overlapping runs. It is longer than any tool needs
+	// after its job has ended, so the measured parts of the runs do not overlap.
 	stagger = 2500 * time.Millisecond
 	sshd    = "/usr/sbin/sshd"
 )
 
-// tool is a column of the table. Each tool has its own host, at the same index in hosts.
+// tool is one of the programs being compared, and a column of the table. Each tool uses its own
+// host, hosts[tool].
 type tool int
 
 const (
@@ -44,9 +46,9 @@ func (t tool) String() string { return [...]string{"rc", "other build", "rsync"}
 // DistantOptions configure RunDistant.
 type DistantOptions struct {
 	Programs, Against string   // directories of rc and rcd
-	Rows              []string // of DistantRows; nil: all
+	Rows              []string // names from DistantRows; nil selects all
 	Runs              int      // for each row and tool
-	Small             bool     // only try the rows
+	Small             bool     // use small sizes, only to check that the rows work
 }
 
 // distant is the state of RunDistant.
@@ -142,7 +144,8 @@ func (d *distant) start(ctx context.Context) error {
 		if err := c.startServers(ctx); err != nil {
 			return fmt.Errorf("start %s: %w\n%s", tool(i), err, c.site.Log())
 		}
-		// Most clients begin with a follower. Here both do, whichever controllers were elected.
+		// Most clients contact a follower first. Make the clients of both builds do so, regardless
+		// of which controller won the election.
 		followers, err := c.followers(ctx)
 		if err != nil {
 			return err
@@ -154,7 +157,8 @@ func (d *distant) start(ctx context.Context) error {
 	return d.startSSH(ctx)
 }
 
-// startSSH starts sshd on the host of rsync. In its site, $RSYNC_RSH logs in to $REMOTE.
+// startSSH starts sshd on the host that rsync uses. Afterward, scripts in d.site can log in to that
+// host with $RSYNC_RSH $REMOTE.
 func (d *distant) startSSH(ctx context.Context) (err error) {
 	if d.site, err = sandbox.NewSite("distant"); err != nil {
 		return err

@@ -83,7 +83,7 @@ func DistantRows() (keys []string) {
 	return keys
 }
 
-// CheckDistantRows returns an error if a name is not that of a row.
+// CheckDistantRows returns an error if any name is not a known row.
 func CheckDistantRows(keys []string) error {
 	for _, key := range keys {
 		if !slices.Contains(DistantRows(), key) {
@@ -125,8 +125,9 @@ func (l *laptop) verify(ctx context.Context, got string) error {
 	return nil
 }
 
-// download times a script that writes the data to the path got in dir. It fails unless all data
-// crossed the link, and came from the expected source.
+// download runs and times a script in dir. The script must download the row's data to the relative
+// path got. download fails unless all data crossed the link and came from the expected source: the
+// host if fromHost is set, and otherwise the controllers.
 func (l *laptop) download(ctx context.Context, dir, script, got string, fromHost bool) (time.Duration, error) {
 	network := &l.builds[thisBuild]
 	before, beforeErr := network.traffic()
@@ -176,7 +177,8 @@ func (l *laptop) addVolume(ctx context.Context) error {
 	return err
 }
 
-// fromVolume fetches another subdirectory in each run, because a volume belongs to one checkout.
+// fromVolume measures downloads from a volume. A volume belongs to one checkout, so the runs cannot
+// each use a new directory. Instead, each run fetches a different subdirectory.
 func (l *laptop) fromVolume(ctx context.Context) (sampler, error) {
 	if err := l.addVolume(ctx); err != nil {
 		return nil, err
@@ -192,7 +194,9 @@ func (l *laptop) fromVolume(ctx context.Context) (sampler, error) {
 	}, err
 }
 
-// fromControllers submits with another home directory, so each fetch downloads to a new directory.
+// fromControllers measures downloads of results that the controllers store. It submits the job with
+// a different $HOME, so that rc fetch does not know the job's project and downloads to a new
+// directory in each run.
 func (l *laptop) fromControllers(ctx context.Context) (sampler, error) {
 	id, err := l.finishJob(ctx, `HOME=$PWD "$RC" run --detach --results out -- cp -r "$DATA" out`)
 	if err != nil {
@@ -221,7 +225,8 @@ func (l *laptop) jobSeconds() int {
 	return 60
 }
 
-// sinceJobEnd returns a sampler for a script that prints when its job ended, and downloads to out.
+// sinceJobEnd returns a sampler that measures the time from the end of a job until script returns.
+// The script must print the job's end time in Unix nanoseconds, and download the data to out.
 func (l *laptop) sinceJobEnd(script string) sampler {
 	return func(ctx context.Context, run int) (time.Duration, error) {
 		dir := strconv.Itoa(run)

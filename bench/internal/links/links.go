@@ -117,7 +117,8 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 			goals = append(goals, report.Goal("job start in the row "+r.key, b.ratio(took.start), startGoal+add))
 		}
 		if r.key == "behind" {
-			// If the file had passed the slow link, that alone would take twice as long.
+			// The goal is half the time that the file needs to cross the slow link, so a job start
+			// that waits for the slow follower cannot meet it.
 			half := float64(o.MB*8) / slowMbit / 2
 			goals = append(goals, report.Goal("job start in seconds behind a slow follower", took.start.Seconds(), half))
 		}

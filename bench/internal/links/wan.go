@@ -20,7 +20,8 @@ const (
 	laptopIP = "10.78.0.2"
 	// maxPacket exceeds the largest TCP segment of 64 KiB with its headers.
 	maxPacket = 1 << 17
-	// maxInFlight limits the packets in each direction. It exceeds any TCP window in full-size packets.
+	// maxInFlight limits the packets in transit in each direction. That many full-size packets
+	// exceed any TCP window.
 	maxInFlight = 30_000
 )
 
@@ -40,7 +41,8 @@ type lane struct {
 	random *rand.Rand
 }
 
-// set applies to later packets. It restarts the sequence of losses.
+// set changes the conditions for subsequent packets. It also reseeds the random generator, so the
+// pattern of packet losses is repeatable.
 func (l *lane) set(c conditions) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,7 +121,8 @@ func startWAN(ctx context.Context, c *cluster, near []string) (*wan, error) {
 	w.carriers.Go(func() { w.up.carry(w.near, w.far) })
 	w.carriers.Go(func() { w.down.carry(w.far, w.near) })
 
-	// Every machine uses CUBIC, the default of Linux, and no connection learns from an earlier one.
+	// Every machine uses CUBIC, Linux's default congestion control. TCP metrics are not cached, so
+	// earlier connections do not affect later ones.
 	const route = `
 		ip -n %[1]s route add default via %[2]s congctl cubic
 		nsenter --net=/run/netns/%[1]s sh -c 'echo 1 >/proc/sys/net/ipv4/tcp_no_metrics_save'`
@@ -145,10 +148,11 @@ func startWAN(ctx context.Context, c *cluster, near []string) (*wan, error) {
 // set changes the conditions of the link.
 func (w *wan) set(ctx context.Context, c conditions) error {
 	queue, segments := "pfifo", 65535
-	if c.mbit > 0 { // with the buffer of a home router
+	if c.mbit > 0 { // the queue holds 100 ms of data, like a home router's buffer
 		queue = fmt.Sprintf("tbf rate %dmbit burst %d latency 100ms", c.mbit, max(750*c.mbit, 4000))
 	}
-	if c.loss > 0 { // otherwise, one loss would drop up to 45 packets
+	// Turn off segmentation offload. Otherwise, one loss would drop up to 45 packets.
+	if c.loss > 0 {
 		segments = 1
 	}
 	w.up.set(c)

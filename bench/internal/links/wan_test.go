@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// numbered sends count packets with their numbers, one in each interval, and records their arrival.
+// numbered is both the source and the destination of test packets. It sends count numbered packets,
+// one per interval, and records their order of arrival and their delays.
 type numbered struct {
 	count    int
 	interval time.Duration

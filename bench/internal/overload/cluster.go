@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// users own the jobs that keep the devices busy.
+	// users is the number of users who own the jobs that keep the devices busy.
 	users = 10
 	// heldDevice is the one real device. It is held, so jobs that are pinned to it stay queued.
 	heldDevice = "dev:gpu0"
@@ -31,14 +31,14 @@ type cluster struct {
 	*system.RC
 	hosts    *fleet.Remote
 	hostsPID int
-	arrays   []string // IDs of those that keep the devices busy
+	arrays   []string // IDs of the arrays that keep the devices busy
 	ended    int      // jobs that the hosts have ended
 }
 
 // shape describes a cluster.
 type shape struct {
 	devices, queued int
-	multiplier      float64 // 0: the default
+	multiplier      float64 // value of --raft-multiplier; 0 keeps the default
 }
 
 // withCluster starts a cluster, calls measure, and checks that no lease was lost and no job started twice.
@@ -103,8 +103,9 @@ func (c *cluster) fill(ctx context.Context, simhosts string, s shape) error {
 	})
 }
 
-// verify waits until the controllers and the hosts agree about every job. A lost lease ends a job otherwise than
-// the hosts did, and a job that started twice leaves more starts than jobs.
+// verify waits until the controllers' job counts match those of the hosts. A lost lease shows up as
+// a job that did not succeed, although the hosts end every job successfully. A job that started
+// twice shows up as more starts than jobs.
 func (c *cluster) verify(ctx context.Context) error {
 	return sandbox.Until(ctx, "the controllers and the hosts to agree", func(ctx context.Context) error {
 		var succeeded, running, failed int
@@ -176,7 +177,8 @@ func (c *cluster) term(ctx context.Context, member int) (term uint64, err error)
 	return term, err
 }
 
-// leader returns the member that leads. Unlike Leader, it also works while entries are being committed.
+// leader returns the index of the current leader. Unlike RC.Leader, it does not wait until all
+// controllers have applied the same entries, so it also works under load.
 func (c *cluster) leader(ctx context.Context) (leader int, err error) {
 	err = sandbox.Until(ctx, "a leader", func(ctx context.Context) error {
 		for leader = range system.Members {

@@ -22,18 +22,20 @@ import (
 )
 
 const (
-	// floodDevices keep running jobs during a flood.
+	// floodDevices is the number of devices that keep running jobs during a flood.
 	floodDevices = 10 * fleet.DevicesOfHost
 	// idleSamples is the number of calls that are timed before a flood.
 	idleSamples = 40
-	// samplePause separates the calls of the user who is not flooding, and the readings of memory.
+	// samplePause is the pause between the timed calls of the user who is not flooding, and between
+	// memory readings.
 	samplePause = 100 * time.Millisecond
 )
 
-// flood runs until ctx ends.
+// flood sends requests to overload a server until ctx ends.
 type flood func(ctx context.Context) error
 
-// probe makes the calls of another user once, and returns their times by name.
+// probe makes one round of calls as a user who is not flooding, and returns the duration of each
+// call by name.
 type probe func(ctx context.Context) (map[string]time.Duration, error)
 
 func (t *trial) floodByOne(ctx context.Context) error    { return t.floodState(ctx, 1) }
@@ -128,7 +130,8 @@ func timeWrite(ctx context.Context, s system.Store, member int) (time.Duration, 
 	return time.Since(begun), err
 }
 
-// floodEtcd stores a key for each queued job of the other floods, and reads all keys in loops.
+// floodEtcd floods etcd with reads of all keys. For a fair comparison, it first stores as many keys
+// as the rc floods have queued jobs.
 func (t *trial) floodEtcd(ctx context.Context) error {
 	return withEtcd(ctx, func(e *system.Etcd, leader int) error {
 		var writers errgroup.Group
@@ -164,11 +167,11 @@ func withEtcd(ctx context.Context, measure func(e *system.Etcd, leader int) erro
 	return errors.Join(err, e.Close())
 }
 
-// floodResult compares a flood with the time before it.
+// floodResult compares measurements during a flood with those of the idle cluster before it.
 type floodResult struct {
 	elections float64
-	memory    float64            // ratio
-	latency   map[string]float64 // ratios of the 95th percentiles
+	memory    float64            // leader's memory use, as a multiple of the idle value
+	latency   map[string]float64 // 95th percentile by call, as a multiple of the idle value
 }
 
 // latencies are the times of calls in ms, by name.

@@ -15,19 +15,19 @@ import (
 // Options configure Run.
 type Options struct {
 	Programs   string        // directory of rc, rcd and simhosts
-	Against    string        // that of another build; may be ""
-	Rows       []string      // none: all
-	Small      bool          // only try the rows
+	Against    string        // the same directory for another build to compare with; may be ""
+	Rows       []string      // names from Rows; empty selects all
+	Small      bool          // use small sizes, only to check that the rows work
 	Multiplier float64       // --raft-multiplier in the rows with many hosts
 	Job        time.Duration // how long a job runs in the row saturated
 	Logs       string        // directory for the logs of the controllers; may be ""
 }
 
-// sizes are the amounts of work.
+// sizes sets the amount of work in each row.
 type sizes struct {
-	loops, queued         int // of a flood
+	loops, queued         int // a flood's polling loops and queued jobs
 	history               int // finished jobs before a restart
-	changes               int // of an array's priority, which a follower replays
+	changes               int // priority changes of an array, which a follower must replay
 	starvedHosts, devices int
 	failovers             int
 	load                  time.Duration // length of a flood or an overload
@@ -72,7 +72,7 @@ func Rows() (names []string) {
 	return names
 }
 
-// CheckRows returns an error if a name is not that of a row.
+// CheckRows returns an error if any name is not a known row.
 func CheckRows(names []string) error {
 	for _, name := range names {
 		if !slices.Contains(Rows(), name) {
@@ -130,7 +130,8 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) error {
 	return errors.Join(failures...)
 }
 
-// run measures a row. The first trial and the error are those of this build.
+// run measures a row with each system. The first trial in the result is this build's. Only that
+// trial's error is returned; the other systems' errors appear in their trials' notes.
 func (r row) run(ctx context.Context, o Options, progress io.Writer) ([]*trial, error) {
 	var etcdFailover time.Duration
 	try := func(column, programs string, measure func(*trial, context.Context) error) (*trial, error) {
@@ -151,11 +152,11 @@ func (r row) run(ctx context.Context, o Options, progress io.Writer) ([]*trial, 
 	}
 	var others []*trial
 	if o.Against != "" {
-		other, _ := try("other build", o.Against, r.measure) // a note has the error
+		other, _ := try("other build", o.Against, r.measure) // the error is recorded in the trial's notes
 		others = append(others, other)
 	}
 	if r.etcd != nil {
-		etcd, _ := try("etcd", "", r.etcd) // a note has the error
+		etcd, _ := try("etcd", "", r.etcd) // the error is recorded in the trial's notes
 		others, etcdFailover = append(others, etcd), etcd.etcdFailover
 	}
 	own, err := try("rc", o.Programs, r.measure)

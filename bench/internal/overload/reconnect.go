@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// starvedDivisor limits each controller to this fraction of a core.
+	// starvedDivisor limits each starved controller to 1/starvedDivisor of a core.
 	starvedDivisor = 7
-	// settle lets a cluster finish the work of its start, such as opening the logs of all jobs.
+	// settle is the time that a new cluster is given to finish its startup work, such as opening
+	// the logs of all jobs.
 	settle = 15 * time.Second
 
 	hostsBack = "time until all hosts are back"
@@ -110,7 +111,7 @@ func (t *trial) changeLeader(ctx context.Context, c *cluster, change func(leader
 type reconnect struct {
 	before fleet.Totals
 	took   time.Duration
-	back   bool // false: took is the limit
+	back   bool // whether all hosts reconnected; if not, took is the time limit
 }
 
 // timeReconnect calls change, and measures the time until a leader has admitted every host again.
@@ -135,7 +136,8 @@ func (t *trial) smallFailover(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			// The hosts need a moment to watch the followers again.
+			// The hosts need a moment to reopen their connections to the followers, on which they
+			// learn of a new leader.
 			if err := errors.Join(system.ConnectToFollowers(ctx, c, leader), clock.Sleep(ctx, 3*time.Second)); err != nil {
 				return err
 			}

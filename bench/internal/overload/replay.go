@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	// historyParts is the number of submissions of a history, which would not fit in the queue at once.
+	// historyParts is the number of batches in which the jobs of the history are submitted. They
+	// would not all fit in the queue at once.
 	historyParts = 3
-	// historyJob is so short that the controllers limit the rate of jobs.
+	// historyJob is the duration of each job. It is so short that the controllers, not the jobs,
+	// are the bottleneck.
 	historyJob   = 500 * time.Millisecond
 	historyLimit = 15 * time.Minute
 	// readyLimit ends the wait for a restarted controller.
@@ -31,7 +33,8 @@ const (
 	etcdFailovers = 5
 )
 
-// restart compares a start just after many jobs with a start from a fresh snapshot.
+// restart compares two controller restarts: one just after many jobs have run, and one from a fresh
+// snapshot.
 func (t *trial) restart(ctx context.Context) error {
 	return t.withCluster(ctx, shape{devices: t.sizes.devices / 5}, func(c *cluster) error {
 		begun := time.Now()
@@ -85,7 +88,8 @@ func (c *cluster) runJobs(ctx context.Context, jobs int) error {
 	return err
 }
 
-// timeRestart kills and starts all controllers. It returns the most CPU time that one has used when it is ready.
+// timeRestart kills and restarts all controllers. It reads each controller's CPU time as soon as
+// that controller is ready, and returns the maximum.
 func (t *trial) timeRestart(ctx context.Context, c *cluster, when string) (time.Duration, error) {
 	if err := c.restartAll(ctx); err != nil {
 		return 0, err
@@ -115,7 +119,8 @@ func (t *trial) timeRestart(ctx context.Context, c *cluster, when string) (time.
 	return most, nil
 }
 
-// failoverDuringReplay kills the leader while the follower that is first in elections applies slow entries.
+// failoverDuringReplay kills the leader while its preferred successor, the follower with the lowest
+// ID, is still applying expensive log entries.
 func (t *trial) failoverDuringReplay(ctx context.Context) error {
 	const replaying, leader = 0, system.Members - 1
 	return t.withCluster(ctx, shape{devices: floodDevices}, func(c *cluster) error {

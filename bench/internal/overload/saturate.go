@@ -15,7 +15,8 @@ import (
 	"rcd/internal/testing/sandbox"
 )
 
-// periods is the number of parts of an overload in which finished jobs are counted.
+// periods is the number of intervals into which an overload is divided, each with its own measured
+// job rate.
 const periods = 6
 
 // saturate finishes more jobs than the controllers can handle, and then lets them recover.
@@ -91,7 +92,8 @@ func (c *cluster) replacementRates(ctx context.Context, length time.Duration) (r
 	return rates, nil
 }
 
-// timeStatus times rc status. A report of problems is a response, although its exit code is not zero.
+// timeStatus times rc status. A status that reports problems counts as a successful response, even
+// though rc then exits with a nonzero code.
 func (c *cluster) timeStatus(ctx context.Context) (time.Duration, error) {
 	begun := time.Now()
 	out, err := c.Site().Run(ctx, c.Command("status", "-o", "json")...)
