@@ -208,7 +208,8 @@ func execute(flags *flag.FlagSet, args []string, programs *string, measure func(
 	return executeAgainst(flags, args, programs, "", measure)
 }
 
-// executeAgainst is like execute, but also builds a commit as the default of -against, unless commit is empty.
+// executeAgainst is like execute, but also builds commit as a baseline to compare against. It skips
+// that build if commit is empty or the user has passed -against.
 func executeAgainst(flags *flag.FlagSet, args []string, programs *string, commit string, measure func(context.Context) error) int {
 	if err := flags.Parse(args); err != nil || flags.NArg() > 0 {
 		flags.Usage()
@@ -232,8 +233,9 @@ func executeAgainst(flags *flag.FlagSet, args []string, programs *string, commit
 	return code
 }
 
-// inSandbox builds the programs, unless they are given, and measures in new namespaces if it can create them.
-// If commit is not empty, the measurement receives its programs with -against.
+// inSandbox builds the programs unless -programs is set, and runs the benchmark in new namespaces
+// if it can create them. If commit is not empty, inSandbox also builds that commit and passes the
+// resulting directory as -against.
 func inSandbox(ctx context.Context, args []string, programs *string, commit string, measure func(context.Context) error) (code int, err error) {
 	if sandbox.Isolated() {
 		return 0, measure(ctx)
@@ -276,8 +278,8 @@ func inSandbox(ctx context.Context, args []string, programs *string, commit stri
 	return code, err
 }
 
-// build writes the programs to dir. rc and rcd are those that users get from scripts/build.
-// It builds the working tree, or the commit if one is given.
+// build compiles the programs into dir, from the working tree or from commit if one is given. rc
+// and rcd are built with scripts/build, so they match the binaries that users run.
 func build(ctx context.Context, dir string, commit ...string) error {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "rcd").Output()
 	if err != nil {

@@ -97,7 +97,8 @@ func counter(t *testing.T, agent *e2e.Proc, file, name string) int64 {
 	return n
 }
 
-// TestResults measures what results cost. Each part prints its goal.
+// TestResults measures the overhead of storing and moving job results. Each subtest prints its
+// goal.
 func TestResults(t *testing.T) {
 	if *resultsRounds == 0 {
 		t.Skip("measures only with -bench.results N")

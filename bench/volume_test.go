@@ -26,8 +26,8 @@ done
 echo data >.gitignore; git init -q
 `
 	editSize = 1_000_000
-	// listedSize is the allowance for a file in one listing: its name, size, times and framing. A sync
-	// sends one listing to plan, and one to apply the plan.
+	// listedSize is the number of bytes allowed per file in a file listing, for its name, size,
+	// times and framing. A sync sends two listings: one to plan the changes, and one to apply them.
 	listedSize = 80
 )
 

@@ -15,7 +15,7 @@ import (
 	"rcd/internal/clock"
 )
 
-// nameOther is the build of Options.Against.
+// nameOther labels the results of the build in Options.Against.
 const nameOther system.Name = "other build"
 
 const (
@@ -32,7 +32,7 @@ type Options struct {
 	Against  string          // directory of another build, which replaces etcd
 	Syncs    []time.Duration // delays added to each disk sync; 0 runs the servers without strace
 	Faults   []string        // see Faults
-	Samples  int             // for each row and system
+	Samples  int             // samples per table row and system
 	Parallel int             // most clusters with slow disks that run concurrently
 	Logs     string          // directory in which to keep the servers' logs
 }
@@ -41,7 +41,8 @@ func (o Options) withDefaults() Options {
 	const ms = time.Millisecond
 	syncs, samples := []time.Duration{ms, 30 * ms, 70 * ms, 100 * ms, 200 * ms}, 5
 	if o.Against != "" {
-		syncs, samples = []time.Duration{0}, 21 // builds differ less than systems
+		// Two builds differ less than rc and etcd do, so the comparison needs more samples.
+		syncs, samples = []time.Duration{0}, 21
 	}
 	if len(o.Syncs) == 0 {
 		o.Syncs = syncs

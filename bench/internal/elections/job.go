@@ -12,7 +12,8 @@ import (
 	"rcd/wire"
 )
 
-// job runs on the cluster's only GPU throughout a trial, so the jobs that writes submit stay queued.
+// job occupies the cluster's only GPU throughout a trial. Each test write submits another job,
+// which therefore stays queued.
 type job struct {
 	rc        *system.RC
 	id, lease string

@@ -17,7 +17,8 @@ const (
 	otherBuildFactor = 1.1
 )
 
-// progressBound is the goal for rc's slowest sample, if round trips take no time.
+// progressBound returns the goal for rc's slowest sample at the given sync delay. It assumes that
+// network round trips take no time.
 func progressBound(sync time.Duration) time.Duration { return 5*time.Second + 60*sync }
 
 // describe returns a table with a row for each fault and sync delay, followed by notes and goals.

@@ -18,12 +18,13 @@ type fault struct {
 	name, title string
 	// likeEtcd is set if the goal of at most etcdFactor times etcd's time applies to this fault.
 	likeEtcd bool
-	// inject returns the time to the next write. Afterward, all members are running again.
+	// inject causes the fault and returns the time until the cluster accepts a write. When it
+	// returns, all members are running again.
 	inject func(t *trial, ctx context.Context, leader int) (time.Duration, error)
 }
 
-// restart is the name of the first fault, which every trial injects because it also applies the
-// sync delay.
+// restart names the first fault. Every trial injects it, even if it was not selected, because the
+// sync delay only takes effect when the servers restart.
 const restart = "restart"
 
 var faults = []fault{
@@ -40,7 +41,7 @@ func Faults() (names []string) {
 	return names
 }
 
-// CheckFaults returns an error if a name is not that of a fault.
+// CheckFaults returns an error if any name is not a known fault.
 func CheckFaults(names []string) error {
 	for _, name := range names {
 		if !slices.Contains(Faults(), name) {
@@ -60,7 +61,7 @@ type trial struct {
 	job   *job // nil for etcd
 
 	version string
-	times   map[string]time.Duration // to the next write, by fault
+	times   map[string]time.Duration // time to the next accepted write, by fault name
 	err     error
 }
 

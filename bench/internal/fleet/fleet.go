@@ -19,7 +19,8 @@ import (
 const (
 	// DevicesOfHost is the number of GPUs in a host.
 	DevicesOfHost = 8
-	// hostsAtOnce connect at the same time. More would exceed the limit of connections without a token.
+	// hostsAtOnce is the number of hosts that connect concurrently. More would exceed the
+	// controller's limit on unauthenticated connections.
 	hostsAtOnce = 100
 )
 
@@ -41,7 +42,8 @@ type host struct {
 	started []uint64 // the running jobs, oldest first
 }
 
-// Connect adds hosts with this many devices in all, and waits until the leader has admitted them.
+// Connect adds enough hosts to provide the given total number of devices, and waits until the
+// leader has admitted them.
 func (f *Fleet) Connect(ctx context.Context, to Cluster, devices int) error {
 	for left := devices; left > 0; left -= DevicesOfHost {
 		name := fmt.Sprint("h", len(f.hosts))
@@ -98,8 +100,9 @@ func (f *Fleet) Reconnects() (n int) {
 	return n
 }
 
-// FinishJobs ends one job for each device in each period, at even intervals, so the load is steady from the start.
-// stop returns the number of ended jobs.
+// FinishJobs starts ending jobs in the background, at a rate of one job per device per period. The
+// jobs end at even intervals, so the load is steady from the start. Calling stop ends the load and
+// returns the number of jobs that were ended.
 func (f *Fleet) FinishJobs(ctx context.Context, period time.Duration) (stop func() int) {
 	var turns []*host
 	for device := range DevicesOfHost {
@@ -163,9 +166,9 @@ func (f *Fleet) Jobs() (all []Job) {
 // Totals are the counters of a fleet since its start.
 type Totals struct {
 	Dials    int
-	Starts   int   // of jobs
-	Running  int   // jobs
-	Sessions []int // that a leader has admitted, for each host
+	Starts   int   // jobs started
+	Running  int   // jobs currently running
+	Sessions []int // for each host, the number of sessions that a leader has admitted
 }
 
 // Totals reads the counters.
@@ -180,7 +183,8 @@ func (f *Fleet) Totals() Totals {
 	return t
 }
 
-// Reconnected reports whether a leader has admitted every host since the totals were read.
+// Reconnected reports whether every host has opened a new session with a leader after the earlier
+// totals in since were read.
 func (f *Fleet) Reconnected(since Totals) bool {
 	for i, h := range f.hosts {
 		if h.Welcomes() == since.Sessions[i] {

@@ -12,7 +12,8 @@ import (
 	"rcd/internal/pki"
 )
 
-// reconnectPoll is the resolution of the time that hosts need to reconnect.
+// reconnectPoll is how often AwaitReconnect checks the hosts. It limits the precision of the
+// measured reconnect time.
 const reconnectPoll = 2 * time.Millisecond
 
 // Serve runs a fleet for one Remote, which connects to a Unix socket. It returns when that connection ends.

@@ -227,7 +227,8 @@ func (all outputCopies) close() {
 	}
 }
 
-// printLines lets each job print a line in each printEvery, at even intervals, until stop is called.
+// printLines makes each job print one line per printEvery until stop is called. The jobs' lines are
+// spread evenly over that interval.
 func printLines(ctx context.Context, jobs []fleet.Job) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var printer sync.WaitGroup

@@ -59,7 +59,8 @@ func Markdown(rows [][]string) string {
 	return b.String()
 }
 
-// Percentile returns the smallest of at least one value that this percentage of them does not exceed.
+// Percentile returns the given percentile by the nearest-rank method: the smallest value that at
+// least percent percent of the values do not exceed. values must not be empty.
 func Percentile(values []float64, percent int) float64 {
 	sorted := slices.Sorted(slices.Values(values))
 	return sorted[max((len(sorted)*percent+99)/100-1, 0)]

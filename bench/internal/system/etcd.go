@@ -183,7 +183,8 @@ func (e *Etcd) Write(ctx context.Context, member int) error {
 
 // ReadAll reads all keys and values from a member with gRPC, and discards them.
 func (e *Etcd) ReadAll(ctx context.Context, member int) error {
-	// The key and the end of a range have the field numbers of a put's key and value. Zero bytes select all keys.
+	// putRequest can encode a range request too, because key and range_end have the same protobuf
+	// field numbers as a put's key and value. A zero byte in both fields selects all keys.
 	body := bytes.NewReader(putRequest("\x00", "\x00"))
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, e.clients[member]+"/etcdserverpb.KV/Range", body)
 	if err != nil {

@@ -12,16 +12,18 @@ import (
 )
 
 const (
-	// attemptInterval is the time between two writes after a fault. They overlap, because etcd keeps a write for
-	// seconds that it has forwarded to a dead leader. In a long outage, the interval is a hundredth of the time
-	// so far, so that the waiting writes do not add to the load.
+	// attemptInterval is the minimum time between write attempts after a fault. Attempts overlap,
+	// because etcd blocks for seconds on a write that it has forwarded to a dead leader. During a
+	// long outage, the interval grows to 1% of the elapsed time, so that pending writes do not add
+	// to the load.
 	attemptInterval = 5 * time.Millisecond
 	failoverLimit   = 2 * time.Minute
 )
 
 func followersOf(leader int) []int { return []int{(leader + 1) % Members, (leader + 2) % Members} }
 
-// ConnectToFollowers opens the connections that KillAndWrite uses, with a write.
+// ConnectToFollowers sends a write to each follower, so that the connections are already open when
+// KillAndWrite needs them.
 func ConnectToFollowers(ctx context.Context, s Store, leader int) error {
 	for _, member := range followersOf(leader) {
 		if err := s.Write(ctx, member); err != nil {
@@ -71,7 +73,8 @@ func nextWrite(ctx context.Context, s Store, members []int, begun time.Time, int
 	var first sync.Once
 	var took time.Duration
 	for i := 0; ctx.Err() == nil; i++ {
-		time.Sleep(max(attemptInterval, interval, time.Since(begun)/100)) // a signal takes effect before the first write
+		// Sleep first, so that a signal to the leader takes effect before the first write.
+		time.Sleep(max(attemptInterval, interval, time.Since(begun)/100))
 		attempts.Go(func() {
 			if s.Write(ctx, members[i%len(members)]) == nil {
 				first.Do(func() { took = time.Since(begun) })

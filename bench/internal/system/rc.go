@@ -34,7 +34,8 @@ type RC struct {
 	Addresses   []string
 	Pin         pki.Pin
 	WorkerToken string
-	// WriteDevice is the device that the jobs of Write need; "" is any GPU.
+	// WriteDevice is the device requested by the jobs that Write submits. If it is empty, they
+	// request any GPU.
 	WriteDevice string
 
 	site        *sandbox.Site
@@ -247,7 +248,8 @@ func (r *RC) Setenv(name, value string) {
 // Command returns an rc command line.
 func (r *RC) Command(args ...string) []string { return append([]string{r.rc}, args...) }
 
-// Get reads a route of one controller with a token, without retries. "" is the admin token.
+// Get sends one GET request to a controller, without retries, and copies the response to body. An
+// empty token selects the admin token.
 func (r *RC) Get(ctx context.Context, member int, token, path string, body io.Writer) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+r.Addresses[member]+path, nil)
 	if err != nil {
@@ -260,7 +262,7 @@ func (r *RC) Get(ctx context.Context, member int, token, path string, body io.Wr
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(response.Body) // the status is the error in any case
+		text, _ := io.ReadAll(response.Body) // best effort: the status alone is enough for the error
 		return fmt.Errorf("%s: %s: %s", path, response.Status, text)
 	}
 	_, err = io.Copy(body, response.Body)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// CheckStrace returns why Store.DelaySyncs cannot work, or nil.
+// CheckStrace returns an error if strace, which Store.DelaySyncs requires, is not installed.
 func CheckStrace() error {
 	if _, err := exec.LookPath("strace"); err != nil {
 		return errors.New("delaying disk syncs requires strace; install it first")
