@@ -195,7 +195,8 @@ func TestVolumeMovesKeepTheNewestCopy(t *testing.T) {
 	u.wants("rc run sh step", "2")
 	u.says(125, "rc volume add out --on box", "previous copy has newer")
 
-	// An entry that still lists the old host follows the move, except on another machine.
+	// If .rc.yaml still lists the old host, rc uses this machine's record of the move to find the
+	// new one. Another machine has no such record.
 	u.wants("sed -i s/=far:/=box:/ .rc.yaml; rc run cat out/step", "2")
 	u.says(125, "rm ~/.local/state/rc/volumes/*/*.copies; rc volume clear out --on far --yes", "has newer")
 	u.says(0, "rc volume add out --on far", "differs from the previous one")

@@ -10,7 +10,7 @@ import (
 // commitAll commits the project's files, including .rc.yaml.
 const commitAll = "git add -A; git -c user.name=ann -c user.email=ann@example.org commit -qm volumes; "
 
-// beside returns the user in another directory next to the current one.
+// beside returns a copy of u that works in the sibling directory dir.
 func (u colleague) beside(dir string) colleague {
 	u.home = path.Join(path.Dir(u.home), dir)
 	return u
@@ -26,7 +26,7 @@ func TestAVolumeBelongsToOneCheckout(t *testing.T) {
 
 	data := ann.says(0, "rc volume add data", `is at (\S+)`)
 
-	// A worktree shares only what it attaches.
+	// A Git worktree shares only the volumes that it explicitly attaches.
 	ann.must("git worktree add -q ../exp")
 	exp := ann.beside("exp")
 	exp.must(exp.says(125, "rc run sh step", `no volume for "data" and "out"(?s:.*?)project: (rc volume add data --attach \S+)`))
@@ -37,7 +37,8 @@ func TestAVolumeBelongsToOneCheckout(t *testing.T) {
 	exp.says(2, "rc volume clear data", "shares with "+ann.home)
 	ann.says(2, "rc volume clear data", "shares with "+exp.home)
 
-	// Neither a copy nor a new clone at the same path inherits a location.
+	// Neither a copy of the project nor a new clone at the same path inherits the volumes'
+	// locations.
 	ann.says(125, "cp -r . ../copy; cd ../copy; rc run true", "no volume for")
 	dogs := ann.beside("dogs/project")
 	const clone = "rm -rf ../dogs; git clone -q . ../dogs/project; cd ../dogs/project; mkdir data; echo dogs >data/mine.csv; "
@@ -60,18 +61,19 @@ func TestAVolumeBelongsToOneCheckout(t *testing.T) {
 	ann.wants("rc run sh step", "4")
 	ann.says(2, "rc volume clear out", "has attached")
 
-	// A move on another machine leaves this one's record outdated.
+	// Moving a volume from another machine leaves this machine's record outdated.
 	ann.must("mkdir -p ~/laptop; XDG_STATE_HOME=~/laptop sh -ec 'rc volume add data --attach " + data + "; rc volume move far data --yes'")
 	ann.says(0, "rc volume add data --attach "+strings.Replace(data, "box:", "far:", 1), "is at far:")
 	ann.says(0, "rc volume add data --attach "+data, "is at far:")
 	ann.must("rc volume move box data --yes")
 
-	// A sync on a branch whose entry omits a copy keeps jobs away from that copy.
+	// After a sync on a branch whose .rc.yaml omits one host's copy, jobs avoid that outdated copy.
 	ann.must(`mkdir set; echo 1 >set/x; rc volume add set --on box --ro --shared; cp .rc.yaml ../older; rc volume add set --on box,far
 		cp .rc.yaml ../newer; cp ../older .rc.yaml; echo 22 >set/x; rc volume sync set --yes; cp ../newer .rc.yaml`)
 	ann.says(0, "rc run --volume data= --volume out= cat set/x", "volumes on box: set")
 
-	// Converting an entry that names another host does not redirect the first checkout.
+	// Converting a .rc.yaml entry that names another host does not change the volume that the
+	// checkout already uses.
 	ann.must("rc volume add runs --on box --shared; cp .rc.yaml ../older; rc volume add runs --convert; cp .rc.yaml ../newer")
 	ann.says(125, "sed '/runs=/s/box:/far:/' ../older >.rc.yaml; rc volume add runs --convert", "--attach box:")
 	ann.must("cp ../newer .rc.yaml")

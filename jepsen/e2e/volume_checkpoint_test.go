@@ -11,7 +11,8 @@ func TestADownloadedCheckpointStaysWhole(t *testing.T) {
 	const train = `sh -c 'mkdir -p out/final; cd out/final; for f in config.json loss.csv weights; do echo $0 >$f; done; truncate -s 11M weights'`
 	const show = `show() { for f in config.json loss.csv weights; do head -c1 $1/final/$f; done; echo; }; `
 
-	// Only a listing shows that these are weights, whose configuration must come along.
+	// Only the file listing, not the name, shows that this file contains weights. Fetching it must
+	// also download the configuration beside it.
 	u.must("rc run --no-mirror --sync . --no-fetch " + train + " 1; rc fetch last out/final/weights")
 	replace := u.says(0, "rc run "+train+" 2", `your copy of out/final/config.json and 1 more is outdated.*Download: (.*)`)
 	u.wants(show+"rc fetch last --force; rc fetch last --watch; show out", "121")

@@ -17,7 +17,7 @@ func TestTheLocalCopyOfAnOutputVolumeMatchesTheVolume(t *testing.T) {
 	u.says(0, "echo own >out/p4; rc run --no-mirror --sync . --fetch sh -c 'echo new >out/p4'", "kept your out/p4")
 	u.wants("rc fetch last --force; cat out/p4* .rc/displaced/*/out/p4", "new\nown")
 
-	// Each hint prints a command that cures the failure.
+	// Each hint prints a command that fixes the failure.
 	u.must(u.says(1, "rc run --each c=ck cat out/{c}/tag", `Run again: (.*)`))
 	u.must("rc run --each n=1 touch out/f; rc run --each n=1 true; ls out/a-*/j-*/f out/p4")
 	u.must(u.says(1, "rc run touch data/cache", `Make it writable: (.*)`) + "; rc run touch data/cache")
@@ -26,14 +26,15 @@ func TestTheLocalCopyOfAnOutputVolumeMatchesTheVolume(t *testing.T) {
 	u.wants("rc run true 2>&1 | grep -c 'you deleted' || true; rc fetch", "0")
 	u.wants(clearOut+" --yes >&2; rc run touch out/p5; cat out/p4 out/p5 out/ck/tag", "new\n7")
 
-	// An older job leads to the volume's new host.
+	// Commands that name a job from before a move use the volume on its new host.
 	old := u.must("id=$(rc run --detach sh -c 'echo box >out/where; touch out/p6'); rc wait $id >&2; rc fetch $id; echo $id")
 	u.must("rc volume move far --yes; rc run --no-mirror --sync . --no-fetch sh -c 'echo far >out/where; rm out/p6'")
 	u.wants("rc fetch "+old+"; cat out/where; test ! -e out/p6", "far")
 	u.wants("rc cp step "+old+":out/sent; rc cp "+old+":out/where "+old+":out/relayed; rc files "+old+" out -o name; rc cp "+old+":out/relayed -",
 		"out/p5\nout/relayed\nout/sent\nout/where\nfar")
 
-	// A forgotten volume is not fetched, and its successor does not trash the files from it.
+	// After rc volume remove, rc no longer fetches from that volume. A new volume at the same path
+	// does not move the files that came from the old one to the trash.
 	u.says(0, "rc volume remove out; rc fetch "+old, "no longer this project's volume")
 	u.must("mv out kept; rc volume add out --on far; mv kept out; rc run touch out/p7")
 	u.says(0, "rc fetch "+old, "no longer this project's volume")

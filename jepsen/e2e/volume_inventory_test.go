@@ -93,7 +93,7 @@ func TestARetiredCopyIsDeletedWhileJobsUseTheNewOne(t *testing.T) {
 	u.says(0, "rc volume list --all", `box +ann +retired .* ago .*\nfar +ann +live .* in use`)
 	u.says(0, remove+" --yes; rc volume list --all -o name", `^deleted .*\nfar:\S+/data\nexit`)
 
-	// A directory that another project names with --dir is not that project's to delete.
+	// A project that uses another project's directory through --dir cannot delete it.
 	theirs := u.must("rc volume list --all -o name | cut -d: -f2; mkdir ../second")
 	u.home += "/../second"
 	u.says(125, "rc volume add base --on far --dir "+theirs+"; rc volume remove base --delete --yes", "in this project")

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// awaitProblem waits until rc status has a text, or until it has no problem if the text is empty.
+// awaitProblem waits until rc status reports a problem and contains text. If text is empty, it
+// waits until there are no problems.
 func (c *Cluster) awaitProblem(status func() string, text string) {
 	c.t.Helper()
 	c.Eventually("the status "+text, func() error {

@@ -30,7 +30,7 @@ func TestNoReferenceReachesTheOldCopyOfAMovedVolume(t *testing.T) {
 	first := u.must("id=$(rc run --detach sh step); rc wait $id >&2; echo $id")
 	second := u.secondLaptop()
 
-	// Jobs and services keep the volume where it is.
+	// A volume cannot move while jobs or services use it.
 	u.must("rc service set api --detach -- sleep {port}; rc run --detach sleep 600")
 	stop := u.says(125, "rc volume move far data --yes", `in use by service api, j-\d+(?s:.*?)Stop`+addStep)
 	u.says(125, "rc volume add out --on far", "in use by")
@@ -44,7 +44,8 @@ func TestNoReferenceReachesTheOldCopyOfAMovedVolume(t *testing.T) {
 	u.wants("cmp .rc.yaml ../before; "+where+"; rc again "+first, "far:gpu0\n2\n3")
 	u.wants("rc fetch "+first+" >&2; cat out/step; rc cp "+first+":out/step -", "3\n3")
 
-	// Another machine learns the new location from the marker, even without the retired copy.
+	// Another machine learns the new location from the marker on the old host, even after the
+	// retired copy has been deleted.
 	u.says(125, "rc volume clear out --on box --yes", regexp.QuoteMeta(deleteOld))
 	u.must(deleteOld + " --yes")
 	second.says(0, "rc volume list", "out has moved from box to far")
@@ -156,7 +157,8 @@ func TestVolumesMoveAmongOlderPrograms(t *testing.T) {
 		u.says(125, old.RC+" volume add out --on third", "has moved to far")
 		u.wants(old.RC+" volume add out --on far >&2; "+old.RC+" run sh step", "2")
 
-		// An old host receives a further copy from the local files, but no move.
+		// A host with an old agent can receive an additional copy from the local files, but cannot
+		// be the destination of a move.
 		third := c.Hosts[2]
 		program := c.SharedDir() + "/rcd" // the job's account cannot reach the cache of old builds
 		if out, err := exec.Command("install", "-m", "755", old.RCD, program).CombinedOutput(); err != nil {

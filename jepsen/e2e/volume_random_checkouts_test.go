@@ -81,7 +81,8 @@ func (r *volumeTrial) copyProject(from *checkout) {
 	stderr := r.must(k, "rc volume add --on box")
 	k.spared = r.firstLines(k.home, "out")
 	k.twin.must("if test -d " + k.home + "/out; then cp -r " + k.home + "/out .; fi")
-	// A configuration without its weights must not become a checkpoint in the new volume.
+	// If a checkpoint's configuration is here without its weights, rc must not upload it to the new
+	// volume, where it would look like a checkpoint.
 	for name, line := range k.spared {
 		dir := path.Dir(name)
 		model := modelIn(k.spared, dir)

@@ -36,7 +36,8 @@ func (r *volumeTrial) renameData(k *checkout) {
 	}
 }
 
-// syncCommand needs --force only if most of the few files are deleted.
+// syncCommand retries with --force, which rc requires if a sync deletes most files. That happens
+// easily, because the dataset has so few.
 const syncCommand = "rc volume sync data --yes || rc volume sync data --yes --force"
 
 func (r *volumeTrial) sync(k *checkout) {
@@ -66,8 +67,9 @@ func (r *volumeTrial) interruptMove(k *checkout) {
 	k.unfinished = []string{command}
 }
 
-// finishCommands repeats the interrupted commands, which must then succeed. A move must wait for a
-// sync that was interrupted after it, if that sync had begun to change the volume.
+// finishCommands repeats the interrupted commands, which must then succeed. There is one exception:
+// rc refuses to repeat a move if a later, interrupted sync had begun to change the volume. That
+// sync must then be completed first.
 func (r *volumeTrial) finishCommands(k *checkout) {
 	for _, command := range k.unfinished {
 		_, stderr, ok := r.run(k, command)

@@ -60,14 +60,16 @@ func (r *volumeTrial) checkLocalFiles(k *checkout) {
 	}
 }
 
-// unseenOutputs returns the local files in out/ of which a job would find another version, or none.
+// unseenOutputs returns the local files in out/ that a job would not see, because the volume lacks
+// them or has different contents.
 func (r *volumeTrial) unseenOutputs(k *checkout) map[string]string {
 	local, volume := r.firstLines(k.home, "out"), r.firstLines(k.twin.home, "out")
 	maps.DeleteFunc(local, func(name, line string) bool { return volume[name] == line })
 	return local
 }
 
-// readWarnings records the local files of which rc's messages say that the volume differs.
+// readWarnings records in k.told the local files that, according to rc's messages, differ from the
+// volume.
 func (r *volumeTrial) readWarnings(k *checkout, stderr string) {
 	kept := printedKept.FindStringSubmatch(stderr)
 	for name, line := range r.firstLines(k.home, "out") {
@@ -86,8 +88,8 @@ func (r *volumeTrial) readWarnings(k *checkout, stderr string) {
 	}
 }
 
-// commandCovers reports whether a command's arguments include a file. Weights include their
-// configuration.
+// commandCovers reports whether a command's arguments cover a file. An argument that names a
+// checkpoint's weights also covers its configuration.
 func commandCovers(command, name string) bool {
 	dir := path.Dir(name)
 	return slices.ContainsFunc(strings.Fields(command), func(arg string) bool {
@@ -95,7 +97,8 @@ func commandCovers(command, name string) bool {
 	})
 }
 
-// checkWarnedOfEdits requires a warning, by now, about each edit that a job has not seen.
+// checkWarnedOfEdits requires that rc has warned, in this run or an earlier one, about each local
+// edit that the job did not see.
 func (r *volumeTrial) checkWarnedOfEdits(k *checkout, unseen map[string]string) {
 	for name, line := range unseen {
 		if k.edited[name] && k.told[name] != line {
@@ -104,8 +107,9 @@ func (r *volumeTrial) checkWarnedOfEdits(k *checkout, unseen map[string]string) 
 	}
 }
 
-// checkOutputs runs after a fetch. The local out/ must have the twin's files, except for weights and
-// the files that rc has reason to keep. rc must have said that those differ.
+// checkOutputs checks the local out/ after a fetch. It must match the twin's, except for weights
+// and for local files that rc deliberately keeps. rc must have reported that the kept files differ
+// from the volume.
 func (r *volumeTrial) checkOutputs(k *checkout) {
 	k.behind = false
 	r.checkLocalFiles(k)
@@ -210,7 +214,8 @@ func (k *checkout) protect(dir string, m savedModel) {
 	k.own[configIn(dir)] = m.config
 }
 
-// deleteWeights deletes a download, after which its directory follows the volume again.
+// deleteWeights deletes a checkpoint's downloaded weights. Fetches may then update the other files
+// in that directory again.
 func (r *volumeTrial) deleteWeights(k *checkout) {
 	dir := pickOne(r.rand, checkpointDirs)
 	r.must(k, "rm -f "+weightsIn(dir))
@@ -218,8 +223,9 @@ func (r *volumeTrial) deleteWeights(k *checkout) {
 	delete(k.own, configIn(dir))
 }
 
-// restore copies a backup from any checkout into out/, and makes it what the next job reads. The job
-// that prompts rc's warning may overwrite the volume's checkpoint once more.
+// restore copies a backup from any checkout into out/, and syncs it so that later jobs read it.
+// Before the sync, it runs a job to trigger rc's warning. That job may overwrite the volume's
+// checkpoint once more.
 func (r *volumeTrial) restore(k *checkout) {
 	if len(r.backups) == 0 {
 		r.download(k)

@@ -47,10 +47,10 @@ type checkout struct {
 	colleague
 	name string
 	twin colleague
-	host string // of the last move that was begun
+	host string // destination of the most recently started move
 
-	// synced are the versions of data/ that a job may see after a warning. An interrupted sync
-	// leaves a choice between the old and the new version.
+	// synced are the versions of data/ that a job may see after rc has warned about unsynced
+	// changes. After an interrupted sync, both the old and the new version are acceptable.
 	synced []string
 	// unfinished are interrupted commands. Until they are repeated, rc may refuse to run a job.
 	unfinished []string
@@ -58,9 +58,11 @@ type checkout struct {
 	own map[string]string
 	// edited are the local files in out/ that the user has written and not synced.
 	edited map[string]bool
-	// spared are the local files that a job's deletion spares: those uploaded, or fetched by name.
+	// spared are the local files that rc keeps when a job deletes them from the volume: files that
+	// the user uploaded or fetched by name.
 	spared map[string]string
-	// told are the local versions of which rc has said that the volume differs.
+	// told are the local files, with their first lines, that rc has reported as different from the
+	// volume.
 	told map[string]string
 	// listedWeights are the directories in which the volume had weights during a complete fetch.
 	listedWeights map[string]bool
@@ -90,7 +92,8 @@ func TestVolumesBehaveLikeLocalDirectories(t *testing.T) {
 	c := startPerUser(t, "true", "far")
 	c.awaitAccounts("per-user")
 	r := &volumeTrial{t: t, rand: seed.Rand(t, 0), saved: map[savedModel]bool{}}
-	// The transcript follows the failure, which would be lost if a long report is truncated.
+	// Log the transcript after the failure message, so that the message survives if a long report
+	// is truncated.
 	defer func() { t.Log("\n" + r.transcript.String()) }()
 	r.createCheckouts(c)
 
@@ -199,13 +202,14 @@ func (r *volumeTrial) nextTraining(k *checkout) string {
 func (r *volumeTrial) runJob(k *checkout, format, command string) (stderr string) {
 	unseen := r.unseenOutputs(k)
 	got, stderr, _ := r.run(k, fmt.Sprintf(format, command))
-	refused := "" // rc does not repeat a warning about out/
+	// Keep the messages of a refused attempt, because rc warns about out/ only once.
+	refused := ""
 	if ran := strings.Contains(got, "=="); !ran && len(k.unfinished) > 0 {
 		refused = stderr
 		r.finishCommands(k)
 		got, stderr, _ = r.run(k, fmt.Sprintf(format, command))
 	}
-	want, _ := k.twin.try(command) // a crash is an error
+	want, _ := k.twin.try(command) // some runs crash on purpose, so an error is expected
 	r.noteSaved(k.twin.home)
 	gotData, gotOut, _ := strings.Cut(got, "==")
 	wantData, wantOut, _ := strings.Cut(want, "==")

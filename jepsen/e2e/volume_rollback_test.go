@@ -22,7 +22,8 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.wantsNoWarning("rc run true")
 	u.says(3, "rc volume sync --yes", "no data volume")
 	u.says(2, sync, `permanently overwrite 2 files(?s).*add --yes`)
-	u.says(0, "rc volume add out", `discard that work[^\n]*: rc volume sync out`) // rc cp would not ask
+	// The hint must suggest rc volume sync, because rc cp would overwrite without asking.
+	u.says(0, "rc volume add out", `discard that work[^\n]*: rc volume sync out`)
 	u.wants("rc run sh show", "bad\nbad")
 	u.must(sync + " --yes")
 	u.wants("rc run sh show", "good\ngood")
@@ -45,7 +46,7 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.wants("rc run sh -c 'sh show; ls out/final/opt*'", "edited\ngood\nout/final/optimizer.pt")
 	u.must(u.says(125, refused, `sync again: (.*)`) + " --yes; " + refused)
 
-	// A conflict copy is neither a change nor uploaded.
+	// A conflict copy (loss.volume.csv) does not count as a local change, and is not uploaded.
 	u.says(0, "echo mine >out/loss.csv; rc run sh -c 'echo job >out/loss.csv'; test -e out/loss.volume.csv", upload)
 	u.wantsNoWarning("touch out/loss.volume.csv out/.DS_Store out/.x.rc-part; rc run --detach true; rc wait last")
 	u.must("rc volume sync out --yes")

@@ -78,7 +78,7 @@ func TestVolumeSyncAppliesLocalChanges(t *testing.T) {
 	u.says(2, "echo elk >data/labels; rc volume sync data", "change the files of "+id)
 	u.must("rc kill " + id + "; rc volume sync data --yes")
 
-	// A volume of 0.8.0 has neither manifest.
+	// Imitate a volume from version 0.8.0, which has no manifest on either the host or the client.
 	c.onHost(c.Agent, "rm -r "+c.Agent.home+"/rc-volumes/*/*/.data.rc")
 	u.must("find $HOME/.local/state/rc -name '*.manifest' -delete")
 	u.says(0, "rc run true", "cannot tell whether")
@@ -127,11 +127,11 @@ func (u colleague) pausedSync(marker string) *exec.Cmd {
 		}
 		_ = cmd.Process.Signal(syscall.SIGSTOP) // it may have ended
 		u.must("rc hosts")
-		if isHalfway() { // meanwhile, what was under way has arrived
+		if isHalfway() { // check again, now that data in flight has arrived
 			return cmd
 		}
 		_ = cmd.Process.Signal(syscall.SIGCONT)
-		_ = cmd.Wait() // the next round reports a lasting error
+		_ = cmd.Wait() // a persistent error shows up in the next round
 	}
 	t.Fatal("no sync stopped halfway")
 	return nil
@@ -144,7 +144,7 @@ func (u colleague) awaitsSync(id string) {
 		`(?s)try\s+again\s+automatically.*rc\s+volume\s+sync\s+data`)
 }
 
-// The jobs wait a minute before they try again.
+// This test is slow, because the jobs wait a minute before they retry.
 func TestAnInterruptedSyncFailsNoJob(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
@@ -191,7 +191,8 @@ func TestVolumeSyncSurvivesFaults(t *testing.T) {
 		u.must("rc volume sync --yes")
 		u.wants("rc run sh -c 'find data -type f ! -name .checkpoint | sort | xargs cksum; cat data/.checkpoint'", u.must(syncDigest)+"\nprecious")
 	}
-	// --volume bypasses this machine's state, as a queued job or another machine does.
+	// --volume bypasses the client's local volume state, which imitates an already queued job or a
+	// submission from another machine.
 	literal := "--volume data=box:" + dir[strings.Index(dir, "rc-volumes/"):]
 	waiting := func() string {
 		return u.must("id=$(rc run --detach " + literal + " " + syncDigest + "); until rc logs $id 2>&1 | grep -q 'waiting for the sync'; do sleep 0.1; done; echo $id")
@@ -277,7 +278,7 @@ func TestAVolumeOfRelease08IsSyncedAfterTheUpgrade(t *testing.T) {
 		u.wants(old.RC+" run find data -name b", "data/val/b")
 		u.wants("rc run sh step; cat out/step", "1\n1") // from a new host, through the old controller
 
-		// With these controllers, only the last job of a service shows its volumes.
+		// These old controllers report a service's volumes only through its last job.
 		u.must("rc service set api --detach -- sleep {port}; rc service stop api; rc wait --mine || true")
 		u.says(0, "rc volume move far --yes", "service api refers to the old location")
 		u.says(0, "rc volume clear data --yes", "^deleted everything")

@@ -33,12 +33,12 @@ func TestAVolumeInASharedHomeIsNotASpareCopy(t *testing.T) {
 	u.must("rc kill " + id + "; rc wait " + id + " || true")
 	u.wants(everywhere+" --yes >&2; rc volume list --all -o name", "")
 
-	// A path names the volume itself, not one host's copy.
+	// A project path refers to the whole volume, not to one host's copy.
 	u.must("rc volume remove data; rc volume add data --on far")
 	u.says(2, "rc volume remove data --delete", "same directory as on box, no other copy found")
 	u.wants("rc volume remove data --delete --yes 2>&1 | sed -n '/also has/p'; rc volume list --all -o name", "")
 
-	// While a host is down, no listing shows that it shares the directory.
+	// While far is down, rc cannot list its volumes to learn whether it shares box's directory.
 	location := u.must("rc volume add data --on box,far --ro >&2; rc run -d far:gpu0 true; rc volume list --all -o name | grep ^box")
 	c.Hosts[1].End(syscall.SIGTERM)
 	u.says(125, "rc volume remove "+location+" --delete --yes", "may be the same directory as on far")
