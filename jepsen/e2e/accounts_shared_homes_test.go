@@ -25,7 +25,8 @@ func TestAnAccountWithoutAHomeWorksOnceHomesAreLocal(t *testing.T) {
 	bob.fails("rc run -n -- pwd", "create the home directory")
 }
 
-// Without the capabilities that override permissions, root is refused as by a file server with root squash.
+// The test drops the capabilities that let root override file permissions. Root is then denied
+// access, as it would be by a file server with root squash.
 func TestInitExplainsAHomeThatRootCannotEnter(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("setpriv"); err != nil {

@@ -25,7 +25,7 @@ func TestAuditNamesWhoDrainedAHostOrMovedTheLeader(t *testing.T) {
 		me.Username+"@box (claimed) drain host box and stop its jobs immediately: new fans accepted",
 		"transfer leadership to controller "+leader+" accepted")
 
-	// Without --since, the list has the newest entries before the end.
+	// Without --since, rc lists the newest entries up to the --until time.
 	log := c.MustRC("raft", "log", "--until", drained, "-n", "4", "--node", leader)
 	if !strings.Contains(log, "job.finish") || strings.Contains(log, "epoch.begin") {
 		t.Errorf("want the end of the job, but neither election:\n%s", log)

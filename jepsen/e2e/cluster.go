@@ -85,8 +85,8 @@ type Options struct {
 	// OneFileSystem lets the hosts use the file systems of the test, as they do without root. Jobs in
 	// containers need it, because the engine must see what the agent mounts.
 	OneFileSystem bool
-	// MachineIDs gives each host its own machine ID, so that no controller takes it for its own machine.
-	// It needs Cluster.Separate.
+	// MachineIDs gives each host its own machine ID, so that controllers do not assume that the
+	// host shares their machine. It requires Cluster.Separate.
 	MachineIDs bool
 }
 

@@ -22,15 +22,17 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 		c.Agent.End(syscall.SIGKILL)
 		c.Agent.Start(t)
 	}
-	// Cleanup runs every second, so a model that outlasts this has been spared.
+	// The agent's cleanup runs every second, so a model that still exists after three seconds was
+	// kept deliberately.
 	modelStays := func() {
 		t.Helper()
 		time.Sleep(3 * time.Second)
 		c.waitFiles(c.Agent, model+"/model.pt", 1)
 	}
 
-	// The volume first grows to just below the reserve, so that deleting the model would restore it.
-	// It then takes the last byte, and every byte that becomes free.
+	// The volume first grows until the free space is just below the reserve, so that deleting the
+	// model would restore the reserve. It then fills the disk completely, and takes any space that
+	// becomes free.
 	job := ann.must(`rc run --detach -d box:gpu1 sh -c '
 		fallocate -l $(stat -f -c "%a %b %S" . | (read free size block; echo $(((free - size / 10) * block + 1000000)))) runs/big
 		until test -e /dev/shm/fill; do sleep 0.1; done
@@ -61,7 +63,7 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 	c.refusedSubmit("is full")
 	ann.says(0, "rc kill "+job, "")
 	c.state(job, "killed")
-	// Each of these is a copy job, whose records and Raft entries take space.
+	// Each listing runs a copy job, whose records and Raft entries need disk space.
 	ann.must("for i in $(seq 50); do timeout 20 rc volume list | grep -q ready || { echo listing $i failed >&2; exit 1; }; done")
 	ann.says(0, "rc volume clear runs --yes && rc volume list", `runs +\w+ +box +ready +0 `)
 	c.UntilRC("run", "--", "true")
@@ -75,7 +77,8 @@ func TestAJobThatFillsItsDiskKeepsItsErrorAndBlamesNoGPU(t *testing.T) {
 	u := c.inProject("ann")
 	const cause = "the host's disk was full"
 	for run := range 8 {
-		// The output before the error varies, and with it the free space in the log's last block.
+		// Vary the amount of output before the error, and thus the free space in the log's last
+		// block.
 		id := u.must(fmt.Sprintf(`rc run --detach sh -c 'head -c %d /dev/zero | tr "\0" .; cat /dev/zero >big'`, run%4*1300))
 		u.says(1, "rc wait "+id, "")
 		logs := u.must("rc logs " + id + " 2>&1")

@@ -188,7 +188,7 @@ func (c *Cluster) newHost(id, name string) *Proc {
 func replaceMachineID(host *namespace, file string) error {
 	const path = "/etc/machine-id"
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-		return nil // each agent makes up its own
+		return nil // without this file, each agent generates its own ID
 	}
 	if err := os.WriteFile(file, fmt.Appendf(nil, "%x\n", rand.Text()[:16]), 0o644); err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"rcd/wire"
 )
 
-// ageSource is a command that prints for how long node3 has been without contact. The first group
-// of the pattern is a duration or a time.
+// ageSource is a command that reports how long node3 has been out of contact. The pattern's first
+// group captures either a duration or a timestamp.
 type ageSource struct{ command, pattern string }
 
 func (s *site) ageSources() []ageSource {
@@ -30,7 +30,9 @@ func (s *site) ageSources() []ageSource {
 }
 
 func TestTimesAreTrueAfterAMachineTakesTheLeaderAndAnAgent(t *testing.T) {
-	// Followers learn of contacts every few seconds. The time of the registration is far outside this range.
+	// Followers learn of host contacts only every few seconds, which precision allows for. The host
+	// stays connected for much longer, so reporting its registration time instead would fail the
+	// test.
 	const connected, precision = 30 * time.Second, 10 * time.Second
 	s := startSite(t)
 	defer s.saveTranscript("leader-and-agent.txt")
@@ -68,7 +70,8 @@ func TestTimesAreTrueAfterAMachineTakesTheLeaderAndAnAgent(t *testing.T) {
 		}
 	}
 
-	// Only the memory of the controllers has the time, so rc must print none after they restart.
+	// The controllers keep the time of the last contact only in memory, so rc must not print one
+	// after they restart.
 	for _, n := range s.Nodes {
 		if n != leader {
 			n.End(syscall.SIGKILL)
@@ -91,7 +94,8 @@ func TestTimesAreTrueAfterAMachineTakesTheLeaderAndAnAgent(t *testing.T) {
 	}
 }
 
-// awaitLossOfNode3 returns the problem of the host, or that of its rack if the leader was there too.
+// awaitLossOfNode3 waits until rc status reports node3 as unreachable, and returns that problem. If
+// the killed leader was in the same rack, the problem is about the whole rack.
 func (s *site) awaitLossOfNode3() (problem wire.Problem) {
 	s.t.Helper()
 	s.Eventually("the loss of node3", func() error {

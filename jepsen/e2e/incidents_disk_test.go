@@ -61,7 +61,7 @@ func (s *site) checkFullDisk(host *Proc, file string) error {
 	}
 	for _, c := range []struct {
 		printed         string
-		real, tolerance float64 // rounding, and the volume's directories
+		real, tolerance float64 // the tolerance covers rounding and the volume's directories
 	}{
 		{alarm[1] + " MB", volume, 0.6e6}, {alarm[2] + " MB", size, 0.5e6},
 		{details[1], free, 0.1e6}, {details[2] + " MB", size, 0.05e6}, {details[3] + " MB", volume, 0.15e6},

@@ -26,13 +26,14 @@ import (
 	"rcd/wire"
 )
 
-// site is the cluster in which every incident begins, so that no name or size reveals a cause. It has
-// three controllers in three racks. node1 and node4 are in r1, node2 in r2 and node3 in r3.
+// site is the cluster on which an incident is staged. Every incident starts from the same setup, so
+// that no name or size in a transcript gives away the cause. There are three controllers in three
+// racks. The hosts node1 and node4 are in r1, node2 is in r2, and node3 is in r3.
 type site struct {
 	*Cluster
 	operator, ann, bob colleague
-	jobs               []string      // about which the operator asks
-	seen               []observation // by the operator
+	jobs               []string      // the jobs that the operator asks about
+	seen               []observation // the operator's commands and their output
 }
 
 // siteShare is a file system that each host has mounted.
@@ -62,7 +63,8 @@ func startSite(t *testing.T) *site {
 	return s
 }
 
-// train submits a script, which the command of the job does not reveal, and returns the ID.
+// train submits a script as train.sh, so that the job's command line does not reveal what it does.
+// It returns the job ID.
 func (s *site) train(u colleague, flags, script string) string {
 	s.t.Helper()
 	return u.must("echo '" + script + "' >train.sh; rc run --detach " + flags + " -- sh train.sh")
@@ -79,14 +81,16 @@ func (s *site) startTraining(u colleague, flags string) {
 	s.jobs = append(s.jobs, job)
 }
 
-// queueSweep submits an array that waits for the first job, which makes lists and replays expensive.
+// queueSweep submits an array that stays queued behind the site's first job. A large array makes
+// job listings and log replays expensive.
 func (s *site) queueSweep(u colleague, size int) string {
 	s.t.Helper()
 	return u.must(fmt.Sprintf("rc run --detach -d node3:gpu0 --each seed=1-%d -- sh train.sh {seed}", size))
 }
 
 func (s *site) fillDiskWithVolumes() symptom {
-	// The host would spare a model that takes less than a tenth of the disk.
+	// The model is large, because the host's cleanup spares results that use less than a tenth of
+	// the disk.
 	model := s.train(s.ann, "-d node2:gpu0 --profile none --sync .", "head -c 45000000 /dev/urandom >model.pt")
 	s.ann.must("rc wait " + model)
 	s.bob.must("rc volume add runs --on node2 --outputs")
@@ -133,8 +137,8 @@ func (s *site) floodWithReads() symptom {
 	return symptom{code: wire.ProblemOverloaded, subject: leader.ID, names: []string{"bob"}}
 }
 
-// replayLongLog restarts a follower that has missed many changes of a large array. It needs about as
-// long to apply them as the others did, on any machine.
+// replayLongLog restarts a follower that has missed many changes to a large array. The changes are
+// made for a fixed time, so the replay takes about that long regardless of the machine's speed.
 func (s *site) replayLongLog() symptom {
 	const work = 8 * time.Second
 	array := s.queueSweep(s.ann, 2000)
@@ -152,7 +156,8 @@ func (s *site) replayLongLog() symptom {
 	s.changePriority(leader, array, work)
 	after := committed()
 	follower.Start(s.t)
-	// It first replays the log on its own disk, which is over in a moment.
+	// The follower first replays the log on its own disk, which takes only a moment. Wait until it
+	// has reached the missed changes.
 	s.Eventually("the replay of the changes", func() error {
 		var own wire.RaftStatus
 		err := s.read(follower, "/v1/raft/status", &own)
@@ -190,7 +195,7 @@ func (s *site) changePriority(leader *Node, array string, d time.Duration) {
 	}
 }
 
-// readShare has the flags and the script of a job that needs the share on node2.
+// readShareFlags and readShare are the flags and the script of a job that needs the share on node2.
 const readShareFlags, readShare = "-d node2:gpu0 --volume images=" + siteShare + "/images:ro", "cat images/index"
 
 func (s *site) unmountShare() symptom {

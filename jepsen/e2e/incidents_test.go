@@ -21,11 +21,12 @@ import (
 
 var transcripts = flag.String("e2e.transcripts", "", "a directory for what the operator sees in each incident")
 
-// incidents are known to the test only by their numbers, because the name of a subtest is part of
-// its temporary paths, and a transcript must not reveal the cause.
+// incidents lists the incidents to stage. Their subtests are numbered rather than named, because a
+// subtest's name appears in its temporary paths, and a transcript must not reveal the cause.
 var incidents = []struct {
 	stage func(*site) symptom
-	// alone: it takes the machine's CPUs, or its agent would mistake the jobs of other clusters for its own.
+	// alone is set if the incident cannot run in parallel with other tests: either it uses all
+	// CPUs, or its agent would mistake other clusters' jobs for its own.
 	alone bool
 }{
 	{stage: (*site).fillDiskWithVolumes},
@@ -52,7 +53,7 @@ type symptom struct {
 	details []string
 	// innocent is a job that the problem must not name, or "".
 	innocent string
-	// unavailable: the cluster accepts no requests.
+	// unavailable is set if the cluster accepts no requests.
 	unavailable bool
 }
 
@@ -108,9 +109,10 @@ func mentions(text, name string) bool {
 }
 
 var (
-	// readOnly matches the commands that the operator pastes. It omits those for other machines.
+	// readOnly matches the suggested commands that the test's operator runs. It excludes commands
+	// that change anything or must run on another machine.
 	readOnly = regexp.MustCompile(`^rc (status|hosts|devices|ps|jobs|why|describe|logs|usage|audit|version|volume list|token list|raft (peers|status|log))\b[^;&|]*$`)
-	// finalCommand matches a command at the end of a message, where an alarm can have one.
+	// finalCommand matches a suggested command at the end of an alarm's message.
 	finalCommand = regexp.MustCompile(`: (rc [^.;()]+)$`)
 	// destructive matches the commands that end work, delete data or remove a part of the cluster.
 	destructive = regexp.MustCompile(`\brc (kill|release|requeue|retire|revoke|raft remove|token revoke|(volume|service) (rm|remove|delete)|settings mass_permit)\b` +
@@ -160,7 +162,7 @@ func (s *site) investigate(status wire.Status, want symptom) {
 	for _, job := range s.jobs {
 		usual = append(usual, "rc why "+job)
 	}
-	const needsLeader = "rc ps" // shows how the others would fail without --stale
+	const needsLeader = "rc ps" // also run without --stale, to record the error
 	if want.unavailable {
 		commands = append(commands, needsLeader)
 	}
@@ -192,7 +194,7 @@ func (s *site) checkAdvice(p wire.Problem, want symptom) {
 	s.t.Helper()
 	alarmtext.Check(s.t, p)
 	commands, first := suggestions(p), p.Command
-	if first == "" { // any other command may be the one that the operator tries
+	if first == "" { // without a recommended command, the operator may try any suggestion
 		first = strings.Join(append(commands, p.Message), "\n")
 	}
 	if destructive.MatchString(first) {

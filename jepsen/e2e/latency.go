@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// delayLine writes one direction of a connection in order, each part after its Condition.Latency.
+// delayLine delays one direction of a connection. It writes each chunk after that chunk's
+// Condition.Latency, and preserves their order.
 type delayLine struct {
 	to   net.Conn
 	last chan struct{} // closed when the latest delayed part has been written; nil if there is none

@@ -13,9 +13,10 @@ import (
 	"rcd/internal/packagelist"
 )
 
-// localProject returns a git repository with the key local-packages and a real virtual environment.
-// sh runs a script there, in which pip installs into that environment. The host can install greeting
-// 1.0 and 2.0, and the wheels in more. It finds them through a pip.conf that the client does not see.
+// localProject returns a Git repository that has a real virtual environment and enables
+// local-packages in .rc.yaml. sh runs a script in the repository, where pip installs into that
+// environment. The host can install greeting 1.0 and 2.0, and the wheels in more. It finds them
+// through a pip.conf that the client does not see.
 func (c *Cluster) localProject(t *testing.T, more ...string) (d *desk, sh func(script string) string) {
 	flags := c.pipFlags(t)
 	wheels := strings.TrimPrefix(flags[len(flags)-1], "PIP_FIND_LINKS=")
@@ -56,7 +57,7 @@ func uvWheel(t *testing.T) string {
 	return wheel
 }
 
-// Builds are slow, so the full tier checks three rules with one of them.
+// Building an environment is slow, so this full-tier test checks three rules with a single build.
 func TestAJobGetsLocalVersionsForksAndUnlistedPackages(t *testing.T) {
 	t.Parallel()
 	uv := uvWheel(t)
@@ -153,7 +154,8 @@ func TestTheListOfPackagesNeverReachesTheCheckout(t *testing.T) {
 	d.write(".venv/pyvenv.cfg", "version = 3.12.1\n")
 	d.write(".venv/lib/python3.12/site-packages/six-1.16.0.dist-info/METADATA", "Name: six\nVersion: 1.16.0\n")
 	sh("git init -q; git add .; git -c user.name=ann -c user.email=ann@example.org commit -qm first")
-	// The job's git status is empty, and touching the list does not make it a result.
+	// The package list does not appear in the job's git status, and does not become a result even
+	// if the job touches it.
 	d.prints("install six==1.16.0", "", "run", "-n", "--mirror", "--local-packages", "--env", c.withoutPython(t), "--", "sh", "-ec",
 		"PATH=/usr/bin:/bin; git status --short; tail -1 "+packagelist.FileName+"; touch "+packagelist.FileName+" result")
 	if about := d.rc(0, "", "describe", "j-1"); !strings.Contains(about, "(not modified)") {
@@ -193,7 +195,8 @@ func TestAnUnpinnedRequirementGetsItsLocalVersionOrFork(t *testing.T) {
 	d.prints("1.0", "", "again", "j-1")
 	d.prints("fork", "", "again", "j-1", "--mirror")
 
-	// A colleague's checkout has no environment, and gets only the setup.
+	// A checkout without a virtual environment, such as a colleague's, gets only the packages that
+	// the setup command installs.
 	if err := os.RemoveAll(filepath.Join(d.dir, ".venv")); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// lastWithoutReadLimits is the last released commit whose controllers serve every read at once.
+// lastWithoutReadLimits is the last released commit whose controllers do not limit concurrent
+// reads.
 const lastWithoutReadLimits = "f9aad4d800323a5d49ae03a745a8122aa9ee4f15"
 
 func TestTwoHundredCommandsAtOnceSucceed(t *testing.T) {

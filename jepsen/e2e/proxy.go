@@ -207,7 +207,8 @@ func (p *Proxy) serve(near net.Conn) {
 			return
 		}
 	}
-	time.Sleep(3 * p.conditionNow(c, false).Latency) // TCP's handshake, and then the first data
+	// Simulate three one-way trips: two for the TCP handshake, and one for the first data.
+	time.Sleep(3 * p.conditionNow(c, false).Latency)
 	far, err := net.DialTimeout("tcp", p.target, 3*time.Second)
 	if err != nil {
 		return

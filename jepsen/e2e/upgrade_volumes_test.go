@@ -24,12 +24,13 @@ import (
 // is on both hosts, and the output volume is on box.
 type busyUpgrade struct {
 	*upgrade
-	// These are the same user in the same checkout. installed runs the rc in clientDir.
+	// These are the same user in the same checkout, with different rc binaries. installed uses
+	// whichever rc is currently in clientDir.
 	oldRC, newRC, installed colleague
 	clientDir               string
 
-	dataDir  string // of the dataset, on its hosts
-	version  int    // of the dataset
+	dataDir  string // the dataset's directory on its hosts
+	version  int    // the dataset's current version
 	synced   bool   // whether the dataset has a manifest
 	training string
 	hold     string
@@ -55,7 +56,7 @@ until [ -e $SHARED/stop ]; do i=$((i+1)); seq $i >out/next; mv out/next out/step
 `
 	shortScript = `. ./begin; echo $1 >$1.txt
 `
-	busyArraySize = 8 // more than the stages
+	busyArraySize = 8 // more members than there are upgrade stages
 )
 
 func TestABusyClusterWithVolumesIsUpgradedAsTheManualSays(t *testing.T) {
@@ -265,8 +266,9 @@ func (u *busyUpgrade) works(user colleague, script, pattern string) {
 	}
 }
 
-// stage uses the cluster with each rc. The old one passes leadership to an upgraded controller, and
-// the new one returns it to the controller that is upgraded last.
+// stage exercises the cluster at one step of the upgrade, first with the old rc and then with the
+// new one. The old rc transfers leadership to an upgraded controller. The new rc transfers it back
+// to the controller that is upgraded last.
 func (u *busyUpgrade) stage(step string, upgraded, last *Node) {
 	u.WaitHosts()
 	u.t.Log("---", step, "and the old rc runs")
