@@ -1,17 +1,19 @@
-// Chaos runs a cluster of real processes, uses it with many clients, injects faults, and checks what the clients have
-// observed:
+// Chaos runs a cluster of real processes under load from many clients, injects faults, and checks
+// what the clients observed:
 //
 //	go run ./jepsen/chaos --time 5m --seed 7 --nemesis kill-leader,cut-link
 //
-// Before the random faults, it kills, freezes and cuts off a leader. It reports how long clients waited each time.
-// After them, it floods a leader, starves one of CPU time and kills one during a replay, unless it has already.
+// Before the random faults, it kills, freezes and cuts off a leader, and reports how long clients
+// waited each time. After the random faults, it injects each overload that has not yet taken
+// effect: it floods a leader, starves a leader of CPU time, and kills a leader while a follower
+// replays its log.
 //
-// With --keep, it keeps the history, which --check can check again after a change of the checkers.
+// --keep saves the history, so that --check can check it again after the checkers have changed.
 //
-// It exits with 1 if a law of DESIGN.md was broken, and with 2 if the run shows nothing. That is the case if it
-// has exercised too little even after --overtime.
+// The exit code is 1 if a law (an invariant in DESIGN.md) was violated. It is 2 if the run is
+// inconclusive, because it exercised too little even after --overtime.
 //
-// Its second command measures how long clients and hosts notice the loss of a leader:
+// The failover subcommand measures how long the loss of a leader affects clients and hosts:
 //
 //	go run ./jepsen/chaos failover
 package main

@@ -16,8 +16,8 @@ import (
 // way. Two clients measure the waits, because the others mostly wait for jobs, or know only one controller.
 
 const (
-	// probePause is the time between two requests of a probe. It is below the medians under
-	// "Failover time" in docs/performance.md, so that a request meets nearly every failover.
+	// probePause is the time between a probe's requests. It is shorter than the medians under
+	// "Failover time" in docs/performance.md, so that nearly every failover delays a request.
 	probePause = 50 * time.Millisecond
 	// successorTime is how long the next leader works before the former one returns.
 	successorTime = time.Second
@@ -30,7 +30,8 @@ func (o options) leaderFaults() []faults.Fault {
 	return o.chosen(faults.KillLeader, faults.StopLeader, faults.CutLeader)
 }
 
-// chosen returns those of some faults of the leader that the run includes.
+// chosen filters kinds down to the faults that are enabled for this run. It returns nil for fewer
+// than three controllers, where losing one controller also loses the quorum.
 func (o options) chosen(kinds ...faults.Fault) []faults.Fault {
 	if o.Controllers < 3 {
 		return nil // the others are no majority

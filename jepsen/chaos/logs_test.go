@@ -17,7 +17,7 @@ import (
 // prints the lines that are most likely to explain the failure.
 
 const (
-	// excerptLines limits each part of the excerpt of one log.
+	// excerptLines limits each of the two kinds of lines that excerpt selects from a log.
 	excerptLines = 60
 	// excerptAfter is how long after a violation the excerpt ends.
 	excerptAfter = 2 * time.Second
@@ -33,8 +33,9 @@ func jobsIn(text string) (numbers []string) {
 	return numbers
 }
 
-// keepIfFailed returns a directory for keepLogs, which is removed unless the test fails. After a
-// failure, it adds a report on *h, unless that is nil, and prints excerpts of the logs.
+// keepIfFailed returns a directory for keepLogs, which is removed if the test passes. If the test
+// fails, the cleanup prints excerpts of the logs, and writes an HTML report of *h to the directory
+// unless *h is nil.
 func keepIfFailed(t *testing.T, h **history.History) (dir string) {
 	dir, err := os.MkdirTemp("", "rc-chaos-failed-")
 	if err != nil {
@@ -71,9 +72,10 @@ func keepIfFailed(t *testing.T, h **history.History) (dir string) {
 	return dir
 }
 
-// excerpt returns, in their order, the last lines of a log about the jobs of the first violation,
-// and the last lines above the debug level up to that violation. Without a violation that has a
-// time, those are the last ones of the log.
+// excerpt selects two kinds of lines from a log, and returns them in their original order: the last
+// lines that mention the jobs of the first violation, and the last non-debug lines up to
+// excerptAfter past that violation. If there is no violation, or it has no time, the non-debug
+// lines come from the end of the log.
 func excerpt(log string, began time.Time, found []history.Violation) string {
 	var jobs []string
 	var end time.Duration
@@ -88,7 +90,7 @@ func excerpt(log string, began time.Time, found []history.Violation) string {
 	for i, line := range lines {
 		first, _, _ := strings.Cut(line, " ")
 		at, err := time.Parse(time.RFC3339, strings.TrimPrefix(first, "time="))
-		late := err == nil && end > 0 && at.Sub(began) > end // a panic has no time
+		late := err == nil && end > 0 && at.Sub(began) > end // lines of a panic have no timestamp
 		switch {
 		case slices.ContainsFunc(jobsIn(line), func(id string) bool { return slices.Contains(jobs, id) }):
 			ofJobs = append(ofJobs, i)

@@ -10,14 +10,15 @@ import (
 	"rcd/jepsen/history"
 )
 
-// A short run does not reach the overloads at the end of its first round of faults, and an overload can
-// fail to take effect. So a run ends with each kind that has not yet taken effect.
+// The overload faults come last in each round of faults, so a short run never reaches them. An
+// overload can also fail to take effect. Every run therefore ends by injecting each kind of
+// overload that has not yet taken effect.
 
 const (
 	// overloadTime is the length of the first try. It exceeds the time for which a controller queues
 	// a read, and several election timeouts. Later tries are longer, for a slow machine.
 	overloadTime = 3 * time.Second
-	// overloadTries is how often each kind is tried before the run is void.
+	// overloadTries is how often each kind is tried before the run counts as inconclusive.
 	overloadTries = 3
 )
 
@@ -26,9 +27,9 @@ func (o options) overloads() []faults.Fault {
 	return o.chosen(faults.FloodLeader, faults.StarveLeader, faults.KillInReplay)
 }
 
-// round returns each chosen fault once, in a random order. The slowdowns and overloads come last,
-// because a short run should spend its time on other faults. It injects the overloads anyway, and
-// the slowdowns have their own test.
+// round returns each enabled fault once. The slowdowns and overloads come last, after the other
+// faults in random order, so that a short run spends its time on those others. Every run ends with
+// the overloads anyway, and the slowdowns have their own test.
 func (o options) round(r *rand.Rand) []faults.Fault {
 	last := slices.Concat(o.slowdowns(), o.overloads())
 	others := slices.DeleteFunc(slices.Clone(o.Faults), func(f faults.Fault) bool {
@@ -57,14 +58,15 @@ func (l *load) overload(t *faults.Target, kinds []faults.Fault) {
 	}
 }
 
-// tookEffect reports whether a fault of a kind has shown that it did what its name says.
+// tookEffect reports whether the history contains evidence that a fault of this kind had its
+// intended effect.
 func tookEffect(h *history.History, kind faults.Fault) bool {
 	return slices.ContainsFunc(h.Faults, func(f history.Fault) bool {
 		return f.Name == kind.Name && f.Evidence != "" && !f.Missed
 	})
 }
 
-// missedOverloads returns the part of History.Lacks for the overloads that never took effect.
+// missedOverloads returns an entry for History.Lacks for each overload that never took effect.
 func (o options) missedOverloads(h *history.History) (texts []string) {
 	for _, kind := range o.overloads() {
 		if !tookEffect(h, kind) {

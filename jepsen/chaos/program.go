@@ -90,7 +90,8 @@ func (p *program) part(do func(*program)) {
 	}
 }
 
-// adoptLogs moves the logs of a part to where keepLogs finds them. A later check of the history may need them.
+// adoptLogs moves the logs of a finished part (see program.part) into p's directory, where keepLogs
+// finds them. They may be needed to explain a violation that is found later.
 func (p *program) adoptLogs(part *program) {
 	dir := p.TempDir()
 	logs, err := filepath.Glob(filepath.Join(part.dir, "*", "*.log"))

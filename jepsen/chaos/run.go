@@ -34,7 +34,8 @@ type options struct {
 	Rate        float64 // operations per second before the first fault below which the run is void, or 0
 	Faults      []faults.Fault
 	Evidence    string // directory for the Raft data of a cluster that does not recover, or ""
-	// Scenario replaces the random faults, such as for a build with a defect, unless nil.
+	// Scenario, if not nil, replaces the random faults, for example to test a build with a
+	// deliberate defect.
 	Scenario *scenario
 	Log      func(format string, args ...any)
 }

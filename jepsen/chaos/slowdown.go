@@ -17,7 +17,8 @@ func (o options) slowdowns() []faults.Fault {
 }
 
 // timeWrite sends a write with a new client, and waits until it succeeds or limit has passed. The
-// write probe cannot replace it: its open request may have been committed before the fault.
+// background write probe is no substitute, because its pending request may have been committed
+// before the fault began.
 func (l *load) timeWrite(limit time.Duration) history.Probe {
 	p := history.Probe{Call: l.now()}
 	ctx, cancel := context.WithTimeout(l.ctx, limit)

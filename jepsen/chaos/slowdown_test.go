@@ -9,8 +9,8 @@ import (
 	"rcd/jepsen/history"
 )
 
-// Each slowdown has its most severe values. Only the clients of one kind run, so that the time of a
-// write depends on the fault rather than on free CPU time.
+// Each slowdown uses its longest delays. Only one kind of client runs, so that write latency
+// depends on the fault rather than on the available CPU time.
 func TestWritesSucceedInTimeDuringSlowdowns(t *testing.T) {
 	o := options{Seed: seed.Of(t), Controllers: 3, Faults: faults.Slowdowns, Log: t.Logf}
 	o.Scenario = &scenario{task: "job", inject: func(l *load, target *faults.Target) {

@@ -48,11 +48,12 @@ func (l *load) awaitNamed() {
 	}
 }
 
-// outlastRepair has the problems that remain in a repaired cluster. The clients can keep a service
-// queued, and overload a controller of a small machine. Elections are reported for ten minutes.
+// outlastRepair lists the problems that can remain after a fault has been repaired. The test's
+// clients can keep a service queued, or overload a controller on a small machine. Repeated
+// elections are reported for ten minutes.
 var outlastRepair = []string{wire.ProblemServiceWaits, wire.ProblemOverloaded, wire.ProblemElections}
 
-// awaitHealthy waits until the status has no problems but those of outlastRepair.
+// awaitHealthy waits until the status reports only minor problems and those in outlastRepair.
 func (l *load) awaitHealthy() {
 	l.awaitStatus("is healthy after the repair of "+l.lastFault().Name, func(s *wire.Status) bool {
 		l.clearSuspects()

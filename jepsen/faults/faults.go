@@ -51,7 +51,7 @@ type Effect struct {
 	DiskFull bool   // the disk of the host is full
 	Drain    bool   // the host is drained
 	Heal     func() // ends the fault; the cluster may need time to recover
-	// Prepared is how long the fault prepared before it killed the leader.
+	// Prepared is how long the fault's setup took before it killed the leader.
 	Prepared time.Duration
 	// WriteLimit, unless 0, is how soon a write must succeed after Begin returns, while the fault is
 	// still in place.

@@ -34,19 +34,22 @@ const (
 	// heldJobs is the size of the array that makes reads and replays expensive. The other clients
 	// also read these jobs, in part through the slow link of a distant controller.
 	heldJobs = 1000
-	// heldOwner submits the array, and no other jobs.
+	// heldOwner is the user who submits the array. This user submits no other jobs.
 	heldOwner = "flo"
 
 	// floodLoops is the number of polling loops, and floodPause their pause between two requests.
 	floodLoops, floodPause = 200, 50 * time.Millisecond
 
-	// A starved process runs for a seventh of the time, in about the period of a cgroup's CPU quota.
+	// A starved process alternates between running for starvedRun and being stopped for
+	// starvedStop. It thus runs for a seventh of each cycle, and a cycle is about as long as the
+	// period of a cgroup's CPU quota.
 	starvedRun, starvedStop = 15 * time.Millisecond, 90 * time.Millisecond
 
 	// replayWork is how long the array's priority keeps changing, and so roughly how long a replay
 	// takes on any machine. replayWriters are enough to keep the leader busy between round trips.
 	replayWork, replayWriters = 1500 * time.Millisecond, 24
-	// replayPoll is far below the length of the replay.
+	// replayPoll is the polling interval. It is much shorter than the replay, so that the leader is
+	// killed before the replay ends.
 	replayPoll = 10 * time.Millisecond
 )
 
@@ -167,7 +170,7 @@ func killInReplay(t *Target) Effect {
 	last := t.raftStatus(leader).FSMIndex
 
 	follower.Start(t.T)
-	// A follower applies only the entries that it knows to be committed.
+	// The replay begins only once the follower knows that the entries are committed.
 	await.Poll{Interval: replayPoll, Timeout: t.Timeout}.NoError(t.T, "the replay of "+follower.ID, func() error {
 		s, err := t.tryRaftStatus(follower)
 		if err == nil && s.Commit < last {
@@ -178,7 +181,8 @@ func killInReplay(t *Target) Effect {
 	led := t.raftStatus(leader).State == "leader"
 	leader.End(syscall.SIGKILL)
 	prepared := time.Since(began)
-	applied := t.raftStatus(follower).FSMIndex // after the kill, so it was no higher before
+	// This is read after the kill, so it is an upper bound for the index at the time of the kill.
+	applied := t.raftStatus(follower).FSMIndex
 	return Effect{
 		On: leader.ID, Leader: led, Prepared: prepared,
 		Heal: func() { leader.Start(t.T); array.kill() },
@@ -189,7 +193,7 @@ func killInReplay(t *Target) Effect {
 	}
 }
 
-// successor returns a random follower that may become the leader, which a tie-breaker does not.
+// successor returns a random follower that could become the leader, which excludes tie-breakers.
 func (t *Target) successor() *e2e.Node {
 	var list wire.RaftPeers
 	t.Eventually("the peers of the leader", func() error { return t.read(t.Leader(), "/v1/raft/peers", &list) })
@@ -225,13 +229,13 @@ func (t *Target) read(n *e2e.Node, path string, v any) error {
 	return json.Unmarshal(text, v)
 }
 
-// electionsSince describes how many terms have begun after one.
+// electionsSince returns a text with the number of Raft terms that have begun after term.
 func (t *Target) electionsSince(term uint64) string {
 	return fmt.Sprintf("elections: %d", t.raftStatus(t.Leader()).Term-term)
 }
 
 // heldArray is a large array that stays queued, because it depends on a job that never finishes.
-// Neither needs a GPU, so the other clients keep their turns.
+// Neither the array nor that job needs a GPU, so they do not delay other clients' jobs.
 type heldArray struct {
 	t          *Target
 	api        *client.Client

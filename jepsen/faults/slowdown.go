@@ -26,7 +26,7 @@ var Slowdowns = []Fault{
 	{"distant-controller" + killsLeader, withLostLeader(distantController)},
 }
 
-// killsLeader ends the names of the slowdowns that include the loss of the leader.
+// killsLeader is the name suffix of the slowdowns that also kill the leader.
 const killsLeader = "-kill-leader"
 
 const (
@@ -47,7 +47,7 @@ func writeLimit(roundTrip, sync time.Duration) time.Duration {
 	return 5*time.Second + 10*roundTrip + 60*sync
 }
 
-// A slowdown is a slow disk or link that has begun.
+// A slowdown is an active fault that delays disks or links.
 type slowdown struct {
 	Effect
 	// stalledUntil is when a disk stall ends. It is zero for other slowdowns.
@@ -62,7 +62,8 @@ func alone(begin func(*Target) slowdown) func(*Target) Effect {
 	}
 }
 
-// withLostLeader kills the leader during a slowdown. The leader stays down after the end of a stall.
+// withLostLeader returns a fault that starts a slowdown and then kills the leader. For a disk
+// stall, the fault returns only after the stall has ended, with the leader still down.
 func withLostLeader(begin func(*Target) slowdown) func(*Target) Effect {
 	return func(t *Target) Effect {
 		began := time.Now()
@@ -118,8 +119,8 @@ func stallDisks(t *Target) slowdown {
 	return slowdown{Effect: e, stalledUntil: time.Now().Add(length)}
 }
 
-// delaySyncs delays the syncs of all Raft logs until the first call of Heal. It takes effect if a
-// majority has waited for a sync.
+// delaySyncs delays the syncs of all Raft logs until the first call of Heal. The fault counts as
+// effective if at least one sync was delayed on a majority of the controllers.
 func (t *Target) delaySyncs(delay time.Duration, what string) Effect {
 	nodes, header := slices.Clone(t.Nodes), delay.String()+"\n"
 	path := func(n *e2e.Node) string { return filepath.Join(n.DataDir, "raft", slowdisk.File) }
@@ -151,8 +152,8 @@ func (t *Target) delaySyncs(delay time.Duration, what string) Effect {
 	}}
 }
 
-// distantController lengthens the round trip between a follower and all other processes. Of three
-// controllers, the two that survive the leader then need that link for every vote and commit.
+// distantController lengthens the round trip between a follower and all other processes. If a
+// three-controller cluster then loses its leader, every vote and commit must cross that slow link.
 func distantController(t *Target) slowdown {
 	far, roundTrip := t.Follower().ID, t.severity(minRoundTrip, maxRoundTrip)
 	controllers := map[string]bool{}

@@ -93,7 +93,8 @@ type Fault struct {
 	// fault was in place, or after the end of a stall.
 	WriteLimit time.Duration `json:"write_limit,omitempty"`
 	Write      Probe         `json:"write,omitzero"`
-	// Evidence describes what an overload or a slowdown did. Missed: it did not take effect.
+	// Evidence describes what an overload or a slowdown did. Missed is set if the fault did not
+	// take effect.
 	Evidence string `json:"evidence,omitempty"`
 	Missed   bool   `json:"missed,omitempty"`
 }

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// maxOutage is the longest accepted outage. No fault stops a majority of the controllers for more
-// than 7 s. A leader that cannot be reached needs 5 s to notice that, and a handshake that was cut
-// needs 5 s to fail. The rest is for a busy machine.
+// maxOutage is the longest acceptable outage. No fault stops a majority of the controllers for more
+// than 7 s. A leader needs 5 s to notice that it is unreachable, and an interrupted handshake needs
+// 5 s to time out. The remaining 3 s allow for a busy machine.
 const maxOutage = 20 * time.Second
 
 // Outage is a period in which no controller responded to a read. A read needs a leader and a majority.

@@ -38,9 +38,10 @@ func (c Call) overloaded() bool {
 	return c.Status == http.StatusServiceUnavailable && strings.Contains(c.Response, `"overloaded"`)
 }
 
-// checkCalls checks that no request to a service was repeated (law 3), that a job of its last specification
-// has responded (law 2), that an overloaded controller did not deliver it (law 10), and that requests fail
-// only with a fault.
+// checkCalls checks the requests that clients sent to services. No request may be delivered twice
+// (law 3). The response must come from a job with the service's latest specification (law 2). A
+// request that was rejected as overloaded must not be delivered (law 10). A request may fail only
+// because of a fault.
 func checkCalls(h *History) (found []Violation) {
 	marks := map[string]string{}
 	for _, j := range h.Jobs {
