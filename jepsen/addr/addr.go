@@ -28,8 +28,8 @@ func Local(t testing.TB, n int) []string {
 	return on(t, "127.0.0.1", 10_000, n)
 }
 
-// returned contains the addresses that this process has chosen. One may look free only because its
-// server has not started yet.
+// returned records the addresses that this process has handed out, so that none is handed out
+// twice. Such an address can still look free if its server has not started yet.
 var returned sync.Map
 
 // on chooses ports from a range of 10,000. Outgoing connections use those above 32,768.

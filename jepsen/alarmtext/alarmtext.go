@@ -20,7 +20,8 @@ var (
 	command     = regexp.MustCompile("(?:[:(`] ?|\\b(?:[Rr]un|[Uu]se|with|of) )(?:sudo )?(?:rcd|systemctl|rc (?:ca|clear|debug|describe|fetch|files|hosts|kill|ps|raft|retire|status|token|volume|why))\\b")
 )
 
-// Check fails the test for each problem that breaks a rule.
+// Check fails the test for each problem that has no headline, is too long, or recommends more than
+// one command.
 func Check(t testing.TB, problems ...wire.Problem) {
 	t.Helper()
 	for _, p := range problems {

@@ -65,7 +65,8 @@ func downloadKeycloak(t *testing.T) string {
 	return archive
 }
 
-// .ci/run runs this test before it enters a private network.
+// .ci/run runs this test to fill the download cache before it enters a network without internet
+// access.
 func TestDownloadsAreCached(t *testing.T) {
 	_, err := os.Stat(downloadKeycloak(t))
 	must(t, err)

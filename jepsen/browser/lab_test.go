@@ -36,7 +36,7 @@ type lab struct {
 	memory    map[string]uint64 // of each GPU of a host, in bytes
 	hosts     []string
 	down      string               // an unreachable controller, or ""
-	alarms    []wire.Alarm         // of the leader
+	alarms    []wire.Alarm         // the alarms that the leader reports
 	ends      map[uint64]time.Time // of running jobs, without those that run until the present
 	runtime   func(*model.Job) time.Duration
 	fails     func(*model.Job) bool

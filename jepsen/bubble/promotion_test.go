@@ -12,10 +12,10 @@ import (
 	"rcd/raftnode"
 )
 
-// delayedTable is a lease table that needs some time for each entry.
+// delayedTable is a lease table that applies each log entry with a delay.
 type delayedTable struct {
 	raftnode.StateMachine
-	perEntry *atomic.Int64 // a duration
+	perEntry *atomic.Int64 // the delay, as a time.Duration
 }
 
 func (d delayedTable) Apply(index, term uint64, data []byte) ([]command.Result, []command.Event, error) {
@@ -48,7 +48,8 @@ func TestANewControllerVotesOnlyAfterItsReplay(t *testing.T) {
 				if len(s.NonVoters) != 1 || !strings.HasPrefix(s.NonVoters[0].Waiting, "replaying") {
 					t.Fatalf("voters %v and non-voters %+v, want c2 to wait for its replay", s.Voters, s.NonVoters)
 				}
-				// On the busy cluster, c2 is nearly always behind the newest entry.
+				// Keep the cluster so busy that c2 has almost never applied the newest entry. It
+				// must still become a voter.
 				const pace = 100 * time.Millisecond
 				perEntry.Store(int64(pace * 9 / 10))
 				for began := time.Now(); f.voters(c2) != "c1 c2"; time.Sleep(pace) {

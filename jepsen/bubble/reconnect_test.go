@@ -12,7 +12,9 @@ import (
 	"rcd/session"
 )
 
-// The spread is longer than unknown_after_ms, and the jobs are enough to take turns for their copies.
+// The cluster is large enough for two effects: the hosts spread their reconnects over more than
+// unknown_after_ms, and the leader copies job logs in turns instead of keeping a stream open for
+// each job.
 func TestHostsOfALargeClusterReturnToANewLeaderWithoutEntriesOrStreams(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		const size = 200
@@ -32,7 +34,7 @@ func TestHostsOfALargeClusterReturnToANewLeaderWithoutEntriesOrStreams(t *testin
 		if _, err := f.rc.SubmitAll(t.Context(), submits, ""); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(9 * time.Second) // the streams of a small cluster end
+		time.Sleep(9 * time.Second) // wait for the log streams opened while few jobs ran to end
 		sum := func(of func(*rig.Host) int) (n int) {
 			for _, h := range hosts {
 				n += of(h)
@@ -65,7 +67,7 @@ func TestHostsOfALargeClusterReturnToANewLeaderWithoutEntriesOrStreams(t *testin
 		if back := sum((*rig.Host).Welcomes) - sessions; back != size {
 			t.Errorf("%d new sessions after the spread, want %d", back, size)
 		}
-		time.Sleep(7 * time.Second) // for a turn of the copies
+		time.Sleep(7 * time.Second) // longer than one turn of log copying
 		if starts, silent := entries(); starts != startsBefore || silent != 0 {
 			t.Errorf("the log has %d more starts and %d reports of silent hosts, want none", starts-startsBefore, silent)
 		}

@@ -12,8 +12,9 @@ import (
 	"rcd/wire"
 )
 
-// wantDiagnosis requires that a controller's status, or the error in its place, reports a missing
-// leader with all the given words, and blames neither a replay nor a missing controller.
+// wantDiagnosis requires that a controller's response to a status request, whether a status or an
+// error, reports that there is no leader. The message must contain all the given words, and must
+// not blame a replay or a missing controller.
 func (f *fleet) wantDiagnosis(n *rig.Node, words ...string) {
 	f.t.Helper()
 	_, body := f.get(n, "/v1/status")
@@ -88,7 +89,7 @@ func TestStatusAdvisesTheMultiplierIfEveryWinnerLosesItsLease(t *testing.T) {
 		config.RaftMultiplier = multiplier
 	}, func(t *testing.T, f *fleet) {
 		f.net.SetRoundTrip("c3", 500*time.Millisecond)
-		f.net.Isolate("c3") // ends the connections that have no delay
+		f.net.Isolate("c3") // closes existing connections; only new ones are delayed
 		f.net.Heal("c3")
 		time.Sleep(15 * time.Second)
 		lost, near := f.nodes[0], f.nodes[1]

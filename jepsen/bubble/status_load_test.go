@@ -18,7 +18,7 @@ import (
 	"rcd/wire"
 )
 
-// problemsWith returns the problems of a status that have a code.
+// problemsWith returns the problems in s that have the given code.
 func problemsWith(s *wire.Status, code string) []wire.Problem {
 	return slices.DeleteFunc(slices.Clone(s.Problems), func(p wire.Problem) bool { return p.Code != code })
 }
@@ -28,8 +28,9 @@ func (f *fleet) awaitHealth() {
 	polling.True(f.t, "health", func() bool { time.Sleep(time.Second); return f.statusFrom(f.rc).Health == wire.Healthy })
 }
 
-// inFleetWithLog runs a scenario in a fleet with some entries. replay restarts controllers, which then
-// apply their logs slowly until finish is called.
+// inFleetWithLog runs a scenario in a fleet whose Raft log already contains some entries. The
+// scenario can call replay to restart controllers, which then apply their logs slowly until it
+// calls finish.
 func inFleetWithLog(t *testing.T, scenario func(t *testing.T, f *fleet, replay func(...*rig.Node), finish func())) {
 	slow := map[string]*atomic.Int64{"c1": {}, "c2": {}, "c3": {}}
 	inFleetFrom(t, 3, func(id string, _ *ctl.Config, deps *ctl.Deps) {
@@ -198,7 +199,7 @@ func TestStatusDoesNotBlameTheNetworkForASlowController(t *testing.T) {
 		nodes := f.leaderFirst()
 		f.net.Limit(nodes[2].ID, 100)
 		defer f.net.Limit(nodes[2].ID, 1<<30)
-		for range 2 { // the second check remembers that the first has timed out
+		for range 2 { // in the second round, the leader remembers the first round's timeout
 			s := f.statusFrom(f.clientOf(nodes[0]))
 			text, _ := json.Marshal(s.Problems)
 			if s.Health != wire.Degraded || strings.Contains(string(text), "firewall") || strings.Contains(string(text), "remove") {

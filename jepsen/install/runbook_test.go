@@ -268,7 +268,8 @@ func TestRunbooks(t *testing.T) {
 		c2.must("rc wait " + finished)
 		g := s.open("operate/repair-host", "j-12", finished, "box", "far")
 		g.mentions = []string{"rc cp", "rc kill", "rc status"}
-		g.follow("The disk is full", c1, c1, c1, far, c1) // du runs on a host without the files of any job
+		// The du step runs on a host that stores no job's files.
+		g.follow("The disk is full", c1, c1, c1, far, c1)
 		c1.awaitOutput("rc status", "")
 	})
 	part("move", func() { s.moveHost(c1) })

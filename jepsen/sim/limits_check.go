@@ -178,8 +178,9 @@ func (s *step) gained(was, is share, has, limit int) {
 	}
 }
 
-// hasOnlyOldLeases reports whether a share consists of leases that began before the entry. A job that returns to the
-// queue leaves its lease to the jobs inside it until they have ended, which gives its next attempt nothing.
+// hasOnlyOldLeases reports whether all devices of a share belong to leases that began before the
+// current log entry. A requeued job keeps its old lease until the jobs nested in that lease have
+// ended. Such a lease is not a new allocation for the job's next attempt.
 func (s *step) hasOnlyOldLeases(is share) bool {
 	devices := 0
 	for _, l := range s.now.Leases() {
@@ -308,9 +309,11 @@ func (s *step) hasEndedReservation(got *model.Job) bool {
 	})
 }
 
-// passesAsBackfill reports whether a job may get a device before a longer one, because the device was reserved for a
-// set of its owner that fitted the limit until this placement. If the same entry has made room for the set, neither
-// the state before it nor the one after it shows the reservation.
+// passesAsBackfill reports whether backfilling explains why the job got received device d ahead of
+// the longer job other. That is the case if d was reserved for a multi-device job of the same
+// owner, and that job was within the owner's limit until got was placed. The checker must infer the
+// reservation: if the same log entry also made room for the multi-device job, neither the state
+// before the entry nor the state after it shows one.
 func (s *step) passesAsBackfill(got, other *model.Job, d *model.Device, turns *turns) bool {
 	if !backfillsSooner(got, other, d) {
 		return false
@@ -325,7 +328,8 @@ func (s *step) passesAsBackfill(got, other *model.Job, d *model.Device, turns *t
 	})
 }
 
-// backfillsSooner reports whether a can be short enough to backfill on a device when b is not, by their rounded limits.
+// backfillsSooner reports whether some gap before a reservation of d is long enough to backfill job
+// a, but too short for job b. It rounds their run time limits as the scheduler does.
 func backfillsSooner(a, b *model.Job, d *model.Device) bool {
 	limitA, limitB := cmp.Or(a.MaxRuntimeS, d.MaxRuntimeS), cmp.Or(b.MaxRuntimeS, d.MaxRuntimeS)
 	tooShortForB := int64(math.MaxInt64)

@@ -7,19 +7,21 @@ import (
 	"rcd/model"
 )
 
-// Below the level of results, the report of an end does not say whether the program has started. The
-// lease table presumes that it has, unless the start failed; see model.Job.WorkState. A job that
-// resumes such an attempt needs its results, and is cancelled if they are gone.
+// Below feature level 4 (command.LevelResults), the report that a job has ended does not say
+// whether its program ever started. The lease table presumes that it did, unless the start failed;
+// see model.Job.WorkState. A job that resumes such an attempt needs the attempt's results, and is
+// canceled if they are gone.
 
-// presumedRun is such an attempt whose program has not started.
+// presumedRun is an attempt that the lease table presumes to have run, although its program never
+// started.
 type presumedRun struct {
 	model.JobRef
 	host string
-	gone bool // its host was lost, was old, or has reported that the directory does not exist
+	gone bool // its host was lost, ran an old agent, or reported that the directory does not exist
 }
 
-// recordPresumedRuns records the attempts that the entry presumes to have run, and whose results
-// can no longer be stored.
+// recordPresumedRuns records each presumedRun that the current log entry creates. It also marks as
+// gone those whose results can no longer be stored.
 func (s *step) recordPresumedRuns() {
 	for i, c := range s.commands {
 		if !s.accepted(i) || s.results[i].Code != command.OK {

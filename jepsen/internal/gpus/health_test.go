@@ -132,7 +132,8 @@ func TestAGPUReturnsByItselfWhenTheLeftoverIsGone(t *testing.T) {
 	h.WaitState("ready", "gpu0", "gpu1")
 	job := startGated(h, "--gpus", "2")
 	leftovers := map[string]string{"gpu0": "900 MiB", "gpu1": "900 MiB"}
-	if probe.SeesHostPIDs() { // in a container, a PID that the agent cannot find is use outside rc
+	// In a container, the agent cannot find the PID, and would treat it as GPU use outside rc.
+	if probe.SeesHostPIDs() {
 		d.SetProcesses(0, Process{PID: job.pid, MiB: 900})
 		leftovers["gpu0"] = fmt.Sprint("pid ", job.pid)
 	}

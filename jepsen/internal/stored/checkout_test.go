@@ -26,15 +26,15 @@ const sharedVolume = "nfs-logs"
 // checkout describes checkoutProject.
 type checkout struct {
 	Dirs  mounts               `json:"dirs"`
-	Job   string               `json:"job"`   // has written to out and logs, and is fetched
-	Times map[string]time.Time `json:"times"` // of the files on both sides, because archives have no times
+	Job   string               `json:"job"`   // a job that wrote to out and logs, and was fetched
+	Times map[string]time.Time `json:"times"` // local and host file times, which the archive omits
 }
 
 // outputFiles are named after what happens to them, before or after the upgrade.
 const outputFiles = "updated edited conflict removed deleted named cleared original"
 
-// outputScript also writes a file that goes to the trash if it is named and then replaced, and one
-// that is too large for an automatic fetch.
+// outputScript writes outputFiles and two more files. out/backup is large enough to be moved to the
+// trash if it is fetched by name and later replaced. out/large is too large for an automatic fetch.
 const outputScript = `set -e
 for name in ` + outputFiles + `; do echo first > out/$name; done
 /usr/bin/head -c 1100000 /dev/zero > out/backup
@@ -183,7 +183,8 @@ func (o *opened) useVolumeState() {
 	}
 	o.waitJob(id, "succeeded")
 
-	// Only the host's manifest tells uploaded files from others. The project's new path requires --force.
+	// Only the host's manifest distinguishes uploaded files from other files. The sync requires
+	// --force, because the project's path has changed.
 	o.write(c.Dirs.onHost("notes/foreign"), "not from rc\n")
 	must(o.t, os.Remove(o.path(p.path("notes/obsolete"))))
 	o.inProject(p, o.bin.RC, "volume", "sync", "notes", "--force", "--yes")

@@ -106,8 +106,9 @@ func (w *writer) leaveMirror(name string, format int) {
 	w.Mirrors = append(w.Mirrors, m)
 }
 
-// submitEdit submits a changed model.py, with enough other files to get the format of the record.
-// It then deletes those files on both machines, because unpacking them would slow down every test.
+// submitEdit submits a changed model.py. For largeFormat, it adds enough files to make rc write the
+// record in that format. It then deletes those files on both machines, because unpacking them would
+// slow down every test.
 func (w *writer) submitEdit(m mirrored) {
 	p := m.Name
 	w.write(p.path("model.py"), "layers = 2\n")
@@ -162,8 +163,8 @@ func (o *opened) useMirrors() {
 	}
 }
 
-// backdateEdit makes model.py look older than train.sh. In a job, it is then newer only if rc has
-// read the record's list of sent files, in which the two formats differ.
+// backdateEdit makes model.py look older than train.sh. A job then sees model.py as the newer file
+// only if rc has read the record's list of sent files. That list is where the two formats differ.
 func (o *opened) backdateEdit(p mirrorProject) {
 	for name, year := range map[string]int{"model.py": 2001, "train.sh": 2002} {
 		modified := time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC)

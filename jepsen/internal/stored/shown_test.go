@@ -21,7 +21,7 @@ const (
 
 const (
 	allJobs    = "/v1/jobs?limit=200"  // the highest limit
-	fewerJobs  = "/v1/jobs?limit=100"  // is its key in archives below feature level 8
+	fewerJobs  = "/v1/jobs?limit=100"  // replaces allJobs in archives below feature level 8
 	wholeQueue = "/v1/queue?limit=200" // a restore changes which jobs are on a shorter page
 	batchPath  = "/v1/jobs:batch"
 )
@@ -141,13 +141,14 @@ func differences(old, current any, path string, changed []string) (found []strin
 	return found
 }
 
-// rewording is a phrase that is not stored and that old programs worded differently.
+// rewording maps a current phrase to the wording of older programs. It applies to text that is
+// generated for display rather than stored.
 type rewording struct {
 	current *regexp.Regexp
 	old     string
 }
 
-// latestRewordings restore the words of version 0.9.0.
+// latestRewordings convert the current wording to that of version 0.9.0.
 var latestRewordings = []rewording{
 	{regexp.MustCompile(`^attempt to delete `), "delete "},
 	{regexp.MustCompile(`by (\S+) \(administrator\)`), "by admin override (as $1)"},
@@ -156,7 +157,7 @@ var latestRewordings = []rewording{
 	{regexp.MustCompile(`\S+ no longer keeps a copy of the results`), "only the controllers keep its results now"},
 }
 
-// recentRewordings restore the words of version 0.8.0.
+// recentRewordings convert the wording of version 0.9.0 to that of 0.8.0.
 var recentRewordings = []rewording{
 	{regexp.MustCompile(`the agent on (\S+) registered`), "the agent of $1 registered"},
 	{regexp.MustCompile(`asked to (stop|requeue|save|start|wake|release|extend|change|delete) `), "requested to $1 "},
@@ -193,7 +194,7 @@ var recentRewordings = []rewording{
 	{regexp.MustCompile(`Inspect it: (rc ssh j-\d+)\. Rerun it without`), "Look: $1. Repeat without"},
 }
 
-// rewordings restore the words of earlier versions from those of 0.8.0.
+// rewordings convert the wording of version 0.8.0 to that of earlier versions.
 var rewordings = []rewording{
 	{regexp.MustCompile(`in use by (\S+)'s (?:job|hold) `), "held by $1 with job "},
 	{regexp.MustCompile(`^(\S+)'s (job|hold) (j-\d+) on `), "$2 $3 of $1 on "}, // in a webhook
@@ -211,7 +212,7 @@ var rewordings = []rewording{
 	{regexp.MustCompile(`the devices it needs are unavailable, or in use by`), "devices that it needs are out of the pool, or used by"},
 }
 
-// isRewording reports whether old programs worded a message as old.
+// isRewording reports whether old is an older program's wording of the current message text.
 func isRewording(text string, old any) bool {
 	was, isText := old.(string)
 	if author := leadingAuthor.FindString(text); isText && author != "" {
@@ -230,7 +231,8 @@ func isRewording(text string, old any) bool {
 // showed it further right.
 var leadingAuthor = regexp.MustCompile(`^by=(?:"[^"]*"|\S+)`)
 
-// resultsSubject matches the name of a job before a step about its results, which rc why omits.
+// resultsSubject matches the job name that old programs printed before advice about the job's
+// results. The current rc why omits that name.
 var resultsSubject = regexp.MustCompile(`(^|; )(?:\S+'s job j-\d+|j-\d+ of \S+): ([^;]*\bresults\b)`)
 
 func reword(text string, phrases []rewording) string {

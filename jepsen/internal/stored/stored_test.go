@@ -90,7 +90,8 @@ func currentPrograms(t *testing.T) e2e.Binaries {
 	data, err := os.ReadFile(bin.RCD)
 	must(t, err)
 	program := string(data)
-	for path, missing := range map[string]string{"/etc/machine-id": "/dev/null/no-id", "/etc/passwd": "/dev/null/x"} { // of the same length
+	// Each replacement has the same length as the original, so that the binary stays valid.
+	for path, missing := range map[string]string{"/etc/machine-id": "/dev/null/no-id", "/etc/passwd": "/dev/null/x"} {
 		if !strings.Contains(program, path) {
 			t.Fatalf("rcd does not contain %q; find another way to hide that file from the agent", path)
 		}

@@ -26,9 +26,9 @@ const volumeProject = mirrorProject("volumes")
 type volumes struct {
 	List    string `json:"list"` // output of rc volume list
 	Dirs    mounts `json:"dirs"`
-	Trained string `json:"trained"` // has written to both output volumes, and is fetched
-	Queued  string `json:"queued"`  // is in the snapshot
-	Member  string `json:"member"`  // of a queued array that is only in the log
+	Trained string `json:"trained"` // a job that wrote to both output volumes, and was fetched
+	Queued  string `json:"queued"`  // a queued job that is in the snapshot
+	Member  string `json:"member"`  // a member of a queued array that is only in the Raft log
 }
 
 // mounts maps the mount points of a project to directories, relative to the site's directory.

@@ -93,7 +93,8 @@ func bootFresh(t *testing.T) *host {
 	return bootPrepared(t, freshImage, "/root/person.sh").as("ann")
 }
 
-// bootPrepared boots a guest for one test, runs one of its scripts, and returns the shell of root.
+// bootPrepared boots a guest for one test, runs a setup script in the guest, and returns a root
+// shell.
 func bootPrepared(t *testing.T, build func() (Image, error), script string) *host {
 	t.Helper()
 	needGuest(t)

@@ -102,7 +102,8 @@ func needGuest(t *testing.T) {
 	}
 }
 
-// .ci/run runs this test before it enters a private network, so it must list the packages of every guest.
+// .ci/run runs this test to fill the download cache before it enters a network without internet
+// access. The test must therefore list the packages of every guest.
 func TestDownloadsAreCached(t *testing.T) {
 	needGuest(t)
 	for _, packages := range [][]string{image.Packages, freshPackages, labPackages} {

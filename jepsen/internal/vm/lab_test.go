@@ -33,7 +33,8 @@ func labImage() (Image, error) {
 // lab is a guest of labImage. Only root and eve have their homes on the local disk.
 type lab struct{ root, ann, bob, eve *host }
 
-// onLaptop makes root run a command as ann, without using any share.
+// onLaptop is a command prefix with which root runs a command as ann, as if on her laptop: it uses
+// no network share.
 const onLaptop = "cd /local/laptop/project; HOME=/local/laptop setpriv --reuid ann --regid ann --init-groups "
 
 func bootLab(t *testing.T) lab {
@@ -230,7 +231,7 @@ func (l lab) surviveAnOutage() {
 	}
 }
 
-// reboot submits the first job after a boot as from ann's laptop, so that nothing but the job
+// reboot reboots the guest, and submits the first job with onLaptop, so that only the job itself
 // triggers the automounter.
 func (l lab) reboot() {
 	l.root.reboot()

@@ -239,7 +239,9 @@ func TestSharesOutliveTheProcessOfTheirUnit(t *testing.T) {
 	// Each failed restart removes empty cgroups, so none may happen while the job starts.
 	restartEvery("1h")
 	h.until("[ $(systemctl show --value -p SubState rcd-jobs) = auto-restart ]")
-	// systemd logs each process of the unit at every restart. An emulated CPU would leave the guard no time for 30 at once.
+	// The job starts its 30 processes gradually. systemd logs every process of the unit at each
+	// restart, so on an emulated CPU, 30 at once would leave no CPU time for the guard that stops
+	// the job.
 	victim := h.submit("-d box:gpu2", `echo running; until [ -e /tmp/go ]; do sleep 0.5; done
 		for i in $(seq 30); do load memory 8 & sleep 0.3; done; wait`)
 	h.awaitOutput(victim, "running")
