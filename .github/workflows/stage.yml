@@ -35,8 +35,8 @@ jobs:
         env:
           STAGE: ${{ inputs.stage }}
           PARTS: ${{ inputs.parts }}
-        # Git refuses a clone of another user, so root gets a copy. Ubuntu's package chromium is a
-        # snap, which cannot read the files of tests.
+        # Git refuses to work in a clone that another user owns, so root works in a copy. The tests
+        # use Chrome because Ubuntu's chromium package is a snap, which cannot read their files.
         run: |
           sudo cp -R "$GITHUB_WORKSPACE" /srv/rc
           sudo -H env PATH="$PATH" CHROMIUM=google-chrome bash /srv/rc/.ci/run "$STAGE" "$PARTS"

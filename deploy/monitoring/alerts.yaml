@@ -104,7 +104,7 @@ groups:
           summary: Controller {{ $labels.instance }} is short of CPU time.
           description: Run `rc status`. Give the controller more cores, or reduce the load on its machine.
       - alert: RcRepeatedElections
-        # The window bridges the scrapes that find no leader.
+        # Only a leader reports this problem, so the 2m window covers scrapes during an election.
         expr: max(max_over_time(rc_problems{code="repeated_elections"}[2m])) > 0
         labels: {severity: warning}
         annotations:
