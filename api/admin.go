@@ -190,8 +190,8 @@ func (s *server) lead(ctx context.Context, c *call) (any, error) {
 			return nil, err
 		}
 	}
-	// Only the new leader knows that the transfer has succeeded. A failure is not returned, because
-	// the retry would move the leadership again.
+	// Only the new leader knows that the transfer has succeeded, so it writes the audit record. An
+	// error from recording is ignored, because the client's retry could transfer leadership again.
 	_ = s.recordAction(ctx, c, c.key+" "+c.target, &command.LeaderTransfer{ID: c.target})
 	return wire.Leadership{Leader: s.NodeID, TieBreaker: s.isTieBreaker()}, nil
 }

@@ -152,7 +152,8 @@ func changeOf(cmd command.Command, index uint64, position int, at time.Time, dec
 		change.JobKind = b.Jobs[0].Kind.String()
 	}
 	if b, ok := cmd.Body.(*command.HostDrain); ok && cmd.Caller == (command.Caller{Role: model.RoleAgent}) && claimed == "" {
-		change.Who = b.Host // a shutdown, or an agent that does not name the user
+		// The host shut down, or its agent did not say which user requested the drain.
+		change.Who = b.Host
 	}
 	if change.Who == "" {
 		change.Who, change.Claimed = claimed, claimed != ""
@@ -203,7 +204,8 @@ func targetOf(cmd command.Command) (target, claimed string) {
 		i := b.Issuer
 		return oneLine(fmt.Sprintf("%s %s require=%s fixed_names=%t", i.Name, i.URL, strings.Join(i.Require, ","), i.FixedNames), maxSummary), ""
 	}
-	if b, ok := cmd.Body.(*command.VolumeDelete); ok { // only administrators read the audit log
+	// Volume paths are private, but only administrators can read the audit log.
+	if b, ok := cmd.Body.(*command.VolumeDelete); ok {
 		return oneLine(b.Host+" dir="+b.Dir+" account="+b.Account, maxSummary), oneLine(b.By, maxShownText)
 	}
 	if b, ok := cmd.Body.(*command.GroupSet); ok {

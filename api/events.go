@@ -129,7 +129,7 @@ func (s *server) writeEvents(ctx context.Context, out *logWriter, at reader) err
 	alive := true // send the initial position at once
 	for {
 		if takeSlot(ctx) != nil {
-			return nil // ctx has ended, because an admitted request is never rejected
+			return nil // ctx has ended; overload never rejects a request that has already had a slot
 		}
 		raw, news, err := at.next(s.backend.Events(), alive)
 		releaseSlot(ctx, len(raw))

@@ -30,7 +30,7 @@ func (v *view) waiting(job *model.Job) *wire.Waiting {
 	return out
 }
 
-// waitingSeenBy is like waiting, but names the job's volumes if who may see their paths.
+// waitingSeenBy is like waiting, but names the job's volumes if the caller (who) owns the job.
 func (v *view) waitingSeenBy(who Identity, job *model.Job) *wire.Waiting {
 	out := v.waiting(job)
 	if out == nil || !job.OwnedBy(who.Scope, "") {

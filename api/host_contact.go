@@ -13,12 +13,13 @@ import (
 // marks it as unreachable. If the leader and the host fail together, the true time survives only in
 // the memory of the other controllers (ReadInfo.Contacts).
 
-// contactPrecision is the uncertainty up to which the time of a contact counts as known.
+// contactPrecision is the largest uncertainty with which the time of a host's last contact is still
+// reported as known.
 const contactPrecision = 5 * time.Second
 
-// lastContactOf returns the cluster time of the last recorded contact with a host: the latest of the
-// reports of the leader, of this controller and of the row. Unless known is set, there may have been
-// contact long after that time.
+// lastContactOf returns the cluster time of the last recorded contact with a host. It is the latest
+// time known to the leader, this controller or the host's row in the lease table. If known is
+// false, the actual last contact may have been much later.
 func (v *view) lastContactOf(host string) (last time.Time, known bool) {
 	agent := v.Agent(host)
 	if agent == nil {
@@ -75,13 +76,14 @@ func (v *view) noContactSince(job *model.Job) (since *time.Time, unknown bool) {
 	return new(v.latestPossibleContact(v.Agent(job.Host)).UTC().Truncate(time.Second)), true
 }
 
-// addContacts adds the contacts that this controller knows to a view, if a host of the job is
-// unreachable. Reads of other jobs are frequent, and do not pay for a list of all hosts.
+// addContacts adds the hosts' last contact times to v, but only if one of the job's hosts is
+// unreachable. Job reads are frequent, so they normally skip the cost of listing all hosts.
 func (s *server) addContacts(ctx context.Context, v *view, job *model.Job) {
 	if !v.onUnreachableHost(job) && !slices.ContainsFunc(v.Ranks(job), v.onUnreachableHost) {
 		return
 	}
-	if _, info, err := s.backend.Read(ctx, ReadOptions{Stale: true, Contacts: true}); err == nil { // otherwise the time is unknown
+	// After an error, the time of the last contact may be reported as unknown.
+	if _, info, err := s.backend.Read(ctx, ReadOptions{Stale: true, Contacts: true}); err == nil {
 		v.info.Contacts, v.info.ContactsAge = info.Contacts, info.ContactsAge
 	}
 }

@@ -203,7 +203,9 @@ func (s *server) auditClearing(ctx context.Context, c *call, in wire.VolumeClear
 		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete files in this volume")
 	case v.barsClaimedName(c.who, c.target):
 		return nil, refuse(wire.CodeForbidden, msgClaimedName)
-	case v.FeatureLevel() < fsm.LevelClearings: // the audit log still shows the file transfer
+	// Older controllers would show the record as the deletion of the whole volume. The audit log
+	// still shows the file transfer.
+	case v.FeatureLevel() < fsm.LevelClearings:
 		return nil, nil
 	}
 	return nil, s.recordVolumeDeletion(ctx, c, v, &command.VolumeDelete{Host: c.target, Dir: name, By: submitter})

@@ -113,7 +113,9 @@ func TestClearingAVolumeIsAuditedAsADeletion(t *testing.T) {
 	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
 		c.auditActions()
 		n.wants(204, "POST", auditClearPath, "rc_ann", clearingOf("."))
-		wantSame(t, n.auditedAs("volume.delete"), "") // older controllers would show a deleted volume
+		// Nothing is recorded below LevelClearings, because older controllers would show the record
+		// as the deletion of the whole volume.
+		wantSame(t, n.auditedAs("volume.delete"), "")
 
 		c.must(&command.MemberPut{ID: "c1", Supports: fsm.LevelClearings})
 		c.must(&command.FeatureRaise{Level: fsm.LevelClearings})
@@ -162,7 +164,8 @@ func TestTheOwnerOfAVolumeLearnsOfEveryJobThatMountsIt(t *testing.T) {
 		n.wants(200, "PUT", "/v1/services/qwen", clientToken, serviceWith(mounting("rc-volumes/ann")))
 		wantSame(t, uses("rc_ann", "dir="+annsVolume), []string{"qwen ann@box starting [box]", want[0], "j-4 ann@box queued [box]qwen"})
 
-		// A token without a name can claim any, which a host that is closed to guests does not accept.
+		// A client whose token has no name can claim to be any submitter. A host that is closed to
+		// guests does not accept such a claim.
 		wantSame(t, len(uses(otherToken, "submitter=ann&dir="+annsVolume)), 3)
 		c.must(&command.GroupSet{Name: "vision", SetHosts: true, Hosts: []string{"box"}, SetGuests: true, NoGuests: true})
 		wantSame(t, len(uses(otherToken, "submitter=ann&dir="+annsVolume)), 0)

@@ -18,12 +18,12 @@ import (
 const (
 	// maxVolumeUsers limits how many jobs and services a listing of volumes shows for each volume.
 	maxVolumeUsers = 5
-	// maxVolumeUses limits the entries of GET /v1/volumes:uses that have the same state and hosts, so
-	// that a long queue hides no other kind of use.
+	// maxVolumeUses limits how many entries with the same state and hosts GET /v1/volumes:uses
+	// returns. The limit is per group, so that many queued jobs cannot crowd out other uses.
 	maxVolumeUses = 200
 )
 
-// volumeReferences lists the services and unfinished jobs that use volumes, by the volume's Dir.
+// volumeReferences maps each volume's Dir to the services and unfinished jobs that use it.
 type volumeReferences map[string][]volumeReference
 
 type volumeReference struct {
@@ -83,15 +83,16 @@ func useByJob(j *model.Job, volume model.Volume) wire.VolumeUse {
 	switch {
 	case j.State == model.JobRunning:
 		use.State, use.Hosts = wire.UseRunning, []string{j.Host}
-	case j.Phase().RanBefore: // a refusal also counts as an attempt
+	// RanBefore, unlike the attempt count, excludes attempts that a host refused.
+	case j.Phase().RanBefore:
 		use.State = wire.UseRequeued
 	}
 	return use
 }
 
-// to returns the references through which a job can see files in a directory, in their order. Empty
-// hosts stand for all hosts. A directory that rc has created matches on any host, because hosts can
-// share a home.
+// to returns the references through which a job or service can see files in dir on one of hosts,
+// sorted by their order field. An empty hosts means all hosts. A directory that rc created matches
+// on any host, because hosts can share a home directory.
 func (all volumeReferences) to(dir string, hosts []string) (found []volumeReference) {
 	stored, isStored := volumedir.ParseStored(dir)
 	for mounted, references := range all {
@@ -116,7 +117,7 @@ func (all volumeReferences) to(dir string, hosts []string) (found []volumeRefere
 	return found
 }
 
-// usersOf returns the first services and jobs that prevent the deletion of s from host.
+// usersOf returns up to maxVolumeUsers services and jobs that prevent deleting s from host.
 func (all volumeReferences) usersOf(s volumedir.Stored, host string) (users []wire.VolumeUser) {
 	for _, r := range all.to(s.Dir, []string{host}) {
 		if len(users) < maxVolumeUsers && !slices.Contains(users, r.use.VolumeUser) {

@@ -159,8 +159,8 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, hidde
 	return selected, hidden
 }
 
-// isRepeat returns wire.RaftEntry.Repeat for the command at a position. It needs only what the journal
-// of every version contains.
+// isRepeat returns wire.RaftEntry.Repeat for the command at position in entry. It uses only journal
+// fields that every version records, so it also works for old entries.
 func isRepeat(entry *journal.Entry, position int) bool {
 	line := entry.Lines[position]
 	if line.Decision == wire.DecisionRepeated {

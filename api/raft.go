@@ -186,7 +186,7 @@ func fieldsWithAuthor(cmd command.Command) string {
 	}
 	author := cmd.Caller.Name
 	switch b := cmd.Body.(type) {
-	case *command.JobEnqueue, *command.ServiceSet: // they have a submitter
+	case *command.JobEnqueue, *command.ServiceSet: // their fields already name the submitter
 		return shownFields(body)
 	case *command.TokenCreate: // move its By field to the front
 		rest := *b

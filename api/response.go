@@ -20,7 +20,9 @@ import (
 type trackedWriter struct {
 	http.ResponseWriter
 	started bool
-	limited context.Context // of the request while its handler runs, unless the route is exempt
+	// limited is the request's context while its handler runs. It is nil if the route is exempt
+	// from the limits on concurrent reads.
+	limited context.Context
 }
 
 // WriteHeader writes the header and records that the response has started, unless it only signals progress.
@@ -59,8 +61,9 @@ type reply struct {
 	deadline time.Duration // to write each answerPiece; 0: answerDeadline
 }
 
-// send writes a reply. A limited read encodes the body in a slot, and releases the slot before it
-// writes. After an error, nothing was written.
+// send writes a reply. If the route limits concurrent reads, send encodes the body while holding a
+// limiter slot, and releases the slot before writing to the client. If send returns an error, it
+// has written nothing.
 func (s *server) send(w http.ResponseWriter, rep reply) error {
 	ctx := limitedContext(w)
 	if rep.body != nil {

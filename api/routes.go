@@ -24,7 +24,8 @@ type route struct {
 	contacts bool                                         // for show: with the last contacts of hosts
 	changes  func(*view, *http.Request) (interest, error) // for show: which events may change the response, if it can wait
 
-	// class selects the limit of concurrent reads. By default, a GET route has the strictest.
+	// class selects which limit on concurrent reads applies. A GET route defaults to bulk, the
+	// strictest.
 	class readClass
 
 	// hosts, for a read: tokens of agents can use it too.
@@ -35,7 +36,8 @@ type route struct {
 	anonymous bool
 	// edge: only for clients, never forwarded.
 	edge bool
-	// local: served without the lease table, so also without a leader and after a halt.
+	// local routes do not use the lease table, so they work even without a leader or after the
+	// controller has halted.
 	local bool
 	// submits, for a write: it adds jobs. The number of concurrent submits is limited.
 	submits bool
@@ -499,7 +501,8 @@ func (s *server) register() {
 		switch {
 		case r.anonymous && !s.internal:
 			h = s.handleAnonymous(s.write(r))
-		case r.write != nil && r.class == quick: // a read for which the leader asks a host
+		// This route is forwarded to the leader like a write, but only reads data from a host.
+		case r.write != nil && r.class == quick:
 			h = s.handle(r.role, s.limitReads(r, admitted(hostRequestBytes, s.write(r))))
 		case r.write != nil:
 			h = s.handle(r.role, s.limitReads(r, s.write(r)))

@@ -44,7 +44,9 @@ type search struct {
 	end     int64 // the output after this offset is ignored
 	silent  bool  // the host did not respond in time
 
-	turn *turns.Request // each part of the output is searched in a slot; nil: without a limit
+	// turn is the request's handle in the read limiter, or nil if there is no limit. The search
+	// takes a slot for each part of the output.
+	turn *turns.Request
 }
 
 func (s *server) newSearch(r *http.Request, who Identity, want output) (*search, error) {

@@ -71,7 +71,8 @@ type Config struct {
 	EventsTokenInURL func() bool
 	// Streams is the same value for New and NewInternal.
 	Streams *Streams
-	// Reads is the same value for New and NewInternal. If it is nil, each handler has its own limits.
+	// Reads limits concurrent reads. Pass the same value to New and NewInternal, so that both
+	// handlers share the limits. If it is nil, each handler has its own.
 	Reads *Reads
 	// MaxConnections is the connection limit of the listener, 0 without a limit. Long requests use
 	// at most three quarters of it, uploads an eighth, and requests that wait for a new leader a

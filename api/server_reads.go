@@ -25,7 +25,7 @@ const readQueueWait = 500 * time.Millisecond
 const (
 	// rowBytes is the estimate for each device or array job in a response that is not encoded yet.
 	rowBytes = 1 << 10
-	// listedBytes is the estimate for each job that a list refers to, apart from its encoding.
+	// listedBytes is the estimate for each job in a list, excluding the job's encoded JSON.
 	listedBytes = 64
 	// hostRequestBytes covers the goroutine, stream and response of one request to a host.
 	hostRequestBytes = 16 << 10
@@ -55,7 +55,7 @@ const (
 	// quick is for the cheap reads that rc needs to follow and stop a job, and that operators need
 	// to diagnose an overload. They have a separate limit, so they never wait behind a bulk read.
 	quick
-	// exempt is for routes that take constant time or have another limit.
+	// exempt routes are not limited here, because they take constant time or have their own limit.
 	exempt
 )
 
@@ -89,7 +89,7 @@ func newReads(slots int) *Reads {
 	return r
 }
 
-// UserReads contains the number of recent reads of one user.
+// UserReads summarizes one user's recent reads.
 type UserReads struct {
 	// User is a person's name. For a token that does not belong to a person, it is Identity.Scope,
 	// an opaque key for the token.

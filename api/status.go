@@ -27,7 +27,8 @@ const (
 	// election. After that, the status uses the state of this controller.
 	statusWithin = 3 * time.Second
 
-	// replayWithin replaces statusWithin during a replay, which takes longer than an election.
+	// replayWithin replaces statusWithin while this controller or the leader is replaying its Raft
+	// log. It is shorter because a replay takes longer than an election, so waiting rarely helps.
 	replayWithin = time.Second
 
 	// recentHistory is how far back a status reports changes.
@@ -139,10 +140,11 @@ func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, pee
 	out.Problems = append(out.Problems, v.restoreProblem()...)
 }
 
-// stated returns p with the given title, and with a message that is title followed by rest.
-// A message has one cause and at
-// most two sentences, and leaves the recommended command to p.Command. The title must not contain
-// figures that change while the problem lasts, because each new title triggers a webhook.
+// stated returns p with its Headline set to title and its Message set to title + rest.
+//
+// A message should give one cause in at most two sentences, and leave the recommended command to
+// p.Command. The title must not contain numbers that change while the problem lasts, because each
+// new title triggers a webhook.
 func stated(p wire.Problem, title, rest string) wire.Problem {
 	p.Headline, p.Message = title, title+rest
 	if p.Hosts == "" {
@@ -201,7 +203,8 @@ func (v *view) detourProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	return out
 }
 
-// hostIsBack follows the reason for a quarantine that began while the host was unreachable.
+// hostIsBack is appended to the reason for a quarantine that began because the host was
+// unreachable, once the host has reconnected.
 const hostIsBack = " (the host has since reconnected)"
 
 // deviceProblems lists the devices that are in quarantine or suspect, one problem for all devices of a

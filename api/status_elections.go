@@ -54,11 +54,11 @@ func stalledElections(peers []wire.RaftPeer) (title, rest string) {
 	return title, rest + ". If this continues, " + next
 }
 
-// isElecting reports whether p is the responding controller and has recently taken part in a failed
-// election. A quorum was running then, even if requests to distant members time out.
+// isElecting reports whether p is the responding controller and recently took part in a failed
+// election. That shows that a quorum was running, even if requests to distant members time out.
 func isElecting(p wire.RaftPeer) bool { return p.Self && p.FailedElections > 0 }
 
-// advisedMultiplier returns the next of advisedMultipliers after current, if there is one.
+// advisedMultiplier returns the first value in advisedMultipliers that exceeds current, if any.
 func advisedMultiplier(current float64) (float64, bool) {
 	at := slices.IndexFunc(advisedMultipliers, func(m float64) bool { return m > current })
 	if at < 0 {

@@ -95,7 +95,7 @@ func overloadProblem(p wire.RaftPeer, users []wire.RejectedUser) wire.Problem {
 		fmt.Sprintf(": it %s in the last minute. %s (see %s)", strings.Join(symptoms, " and "), next, overloadGuide))
 }
 
-// readerText describes a user's part in an overload.
+// readerText describes how much a user's reads contributed to an overload.
 func readerText(u wire.RejectedUser) string {
 	if u.ReadMS == 0 { // older controllers do not report the time
 		return fmt.Sprintf("%s (%d rejected)", u.Name, u.Rejected)

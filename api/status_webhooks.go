@@ -50,7 +50,8 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 		if p.Code == wire.ProblemHostSilent {
 			out.Silent[subject] = true
 		}
-		announced := !p.Minor() || p.Code == wire.AlarmDiskSpace // a low disk is the only early warning
+		// Low disk space is the only minor problem that triggers a webhook, as an early warning.
+		announced := !p.Minor() || p.Code == wire.AlarmDiskSpace
 		if announced && !v.isCovered(p) {
 			out.Problems = append(out.Problems, model.Problem{
 				Code: p.Code, Subject: subject, Title: p.Headline, Hosts: p.Hosts, Message: p.Message, Command: p.Command,
@@ -64,7 +65,9 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 // subjectOf returns what a problem is about, such as a host's name. The value identifies the
 // problem in webhooks, so it must not change while the problem lasts.
 func subjectOf(p wire.Problem) string {
-	if p.Subject != "" || p.Code == wire.AlarmHostDisk { // 0.9.0 has one disk alarm, whose Host can change
+	// Version 0.9.0 raises one disk alarm for all hosts. Its Host can change while the alarm lasts,
+	// so Host cannot serve as the subject.
+	if p.Subject != "" || p.Code == wire.AlarmHostDisk {
 		return p.Subject
 	}
 	return cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)

@@ -93,8 +93,8 @@ func rowSteps(job *model.Job, later []wire.WhyStep) (steps []wire.WhyStep) {
 	return steps
 }
 
-// startFailureWords rewords the end of a job or an attempt that has not started. The lease table and
-// the journal store these phrases, so they can change only for display.
+// startFailureWords rewords the messages about a job or an attempt that failed to start. The lease
+// table and the journal store the original phrases, so they are replaced only for display.
 var startFailureWords = strings.NewReplacer(
 	" ended: not started: no host can start it; ", " failed because no host can start it. On ",
 	" ended: not started", " failed to start",
@@ -137,7 +137,8 @@ func (v *view) jobSentence(job *model.Job, who Identity) string {
 	return text + v.preemptionText(job)
 }
 
-// unreachableText returns the end of the sentence of an active job with an unreachable host, or "".
+// unreachableText returns a warning to append to the explanation of an active job if one of its
+// hosts is unreachable, and "" otherwise.
 func (v *view) unreachableText(job *model.Job) string {
 	for _, rank := range append([]*model.Job{job}, v.Ranks(job)...) {
 		if !v.onUnreachableHost(rank) || !job.State.Active() {
@@ -152,7 +153,8 @@ func (v *view) unreachableText(job *model.Job) string {
 	return ""
 }
 
-// outOfServiceText returns the end of the sentence of an active job on a device that is out of service, or "".
+// outOfServiceText returns a warning to append to the explanation of an active job if one of its
+// devices is out of service, and "" otherwise.
 func (v *view) outOfServiceText(job *model.Job) string {
 	if !job.State.Active() {
 		return ""
