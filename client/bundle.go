@@ -72,8 +72,8 @@ const (
 	// make each one take longer.
 	objectsAtOnce = 4
 	// idleConnections limits the idle connections per controller. A download requests eight objects
-	// at once, and each connection that is not kept costs a new handshake. The rest is for the
-	// command's other requests.
+	// at once, and each connection that is not kept costs a new handshake. The other four are for
+	// the command's remaining requests.
 	idleConnections = 12
 	// leaderFrom is the number of objects (pieces of file data) from which an upload goes directly
 	// to the leader. A follower that forwards the upload could receive each object twice: once from

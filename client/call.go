@@ -41,7 +41,8 @@ type call struct {
 	headers      func(http.Header) // adds headers to each attempt; may be nil
 	retryTimeout time.Duration
 	only         *node // if not nil, no other node is tried
-	// follows: the request is part of a wait, which overload never ends.
+	// follows is set if the request is part of waiting for a job or an array. Such a request is
+	// retried for as long as an overload lasts.
 	follows bool
 	// waits is how long the request asks the node to wait for a change. It is added to all
 	// timeouts.

@@ -35,8 +35,8 @@ const (
 	// after 8 s, so that an outage of 40 s caused failures of jobs that were still running.
 	DefaultLongRetryTimeout = 5 * time.Minute
 
-	// DefaultOverloadTimeout limits the retries of a call while controllers respond that they are
-	// overloaded. It lets a burst of thousands of commands take turns.
+	// DefaultOverloadTimeout limits how long a call retries while controllers respond that they are
+	// overloaded. It is long enough for a burst of thousands of commands to be served.
 	DefaultOverloadTimeout = 5 * time.Minute
 
 	// idleTimeout is how long an unused connection stays open. Controllers allow two minutes, and
@@ -107,9 +107,10 @@ type Options struct {
 	LongRetryTimeout time.Duration
 	// WaitForNetwork removes LongRetryTimeout for streams and for the waits for a job or an array.
 	WaitForNetwork bool
-	// OverloadTimeout replaces a shorter retry timeout while controllers respond that they are
-	// overloaded. Zero means RetryTimeout if that is set, else DefaultOverloadTimeout. A negative value
-	// means no limit. Streams and the waits for a job or an array never have one.
+	// OverloadTimeout limits how long a call retries while controllers respond that they are
+	// overloaded, if it is longer than the call's retry timeout. Zero means RetryTimeout if that is
+	// set, and DefaultOverloadTimeout otherwise. A negative value means no limit. Streams and waits
+	// for a job or an array always retry until the overload ends.
 	OverloadTimeout time.Duration
 
 	// Patience and LongPatience apply if RetryTimeout and LongRetryTimeout are zero.
@@ -142,7 +143,7 @@ type Client struct {
 	notifying sync.Mutex // held while notify runs
 	notify    func(Notice)
 
-	overloadNoticed time.Time // of the last NoticeOverloaded; guarded by mu
+	overloadNoticed time.Time // when NoticeOverloaded was last sent; guarded by mu
 }
 
 // pool holds the connections to the controllers, and what has been learned about them. A client
@@ -160,7 +161,7 @@ type pool struct {
 	objectPace     pace
 	sharedMonitor  *monitor // nil with one address
 
-	downloads compress.Link // of objects
+	downloads compress.Link // measures the link's speed during object downloads
 
 	members memberList
 

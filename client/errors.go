@@ -39,8 +39,9 @@ var (
 	// another submitter, or a group or a hard limit forbids it.
 	ErrForbidden = errors.New("not allowed")
 
-	// ErrUnreachable: no controller served the request. OutageError.Code tells why, for example
-	// overloaded, and OutageError.Unknown whether a change may have taken effect.
+	// ErrUnreachable means that no controller served the request. OutageError.Code gives the
+	// reason, such as overloaded, and OutageError.Unknown reports whether a change may have taken
+	// effect.
 	ErrUnreachable = errors.New("no controller responds")
 
 	// ErrOutputMissing: Logs has copied the output that exists, but part of it is missing.
@@ -160,8 +161,9 @@ type OutageError struct {
 // codeUnreachable means that no node responded at all.
 const codeUnreachable = "unreachable"
 
-// Code returns outcome_unknown if the change may have taken effect, else the code from a node that
-// responded (overloaded before others, halted only if all others failed), else "unreachable".
+// Code returns outcome_unknown if the change may have taken effect. Otherwise it returns the error
+// code of a controller that responded, or "unreachable" if none did. If the controllers returned
+// different codes, overloaded takes precedence, and halted is used only if there is no other.
 func (e *OutageError) Code() string {
 	if e.Unknown {
 		return wire.CodeOutcomeUnknown
@@ -230,10 +232,12 @@ func (e *OutageError) what() string {
 	return "no controller responded within " + short(e.Waited)
 }
 
-// hostNotConnected matches the refusal to attach to a job whose host is away. It has no code of its own.
+// hostNotConnected matches the error for attaching to a job whose host is disconnected. The message
+// must be parsed, because its code is the generic not_ready.
 var hostNotConnected = regexp.MustCompile(`^host (\S+) of \S+ is not connected to the leader`)
 
-// absentHost returns the host that keeps a working cluster from serving a request, or "".
+// absentHost returns the name of the disconnected host that made a request fail although the
+// controllers are working, or "" if there is none.
 func absentHost(failures []Failure) string {
 	for _, f := range failures {
 		if refusal, ok := errors.AsType[*APIError](f.Err); ok && refusal.Code == wire.CodeNotReady {
@@ -313,8 +317,8 @@ func remedyFor(err error) string {
 	return ""
 }
 
-// Replaying reports whether Code is no_leader because a controller is replaying its Raft log. That ends
-// without an operator.
+// Replaying reports whether Code is no_leader because a controller is replaying its Raft log. Such
+// an outage ends without an operator's help.
 func (e *OutageError) Replaying() bool {
 	return e.Code() == wire.CodeNoLeader && slices.ContainsFunc(e.Failures, func(f Failure) bool {
 		refusal, ok := errors.AsType[*APIError](f.Err)

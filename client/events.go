@@ -56,8 +56,9 @@ type EventsOptions struct {
 var errEventTooLong = fmt.Errorf("event larger than %d MiB; read the current state instead", maxEvent>>20)
 
 // Events calls take with each event, in order, until ctx ends, take returns an error, or no
-// controller has responded for LongRetryTimeout. It outlasts any overload. After a lost connection it
-// continues after the last event. If events may be missing, take receives an event with Reset set.
+// controller has responded for LongRetryTimeout. It keeps retrying for as long as the controllers
+// are overloaded. After a lost connection it continues after the last event. If events may be
+// missing, take receives an event with Reset set.
 //
 // It returns the ID of the last event, for EventsOptions, and an error that is never nil: the error
 // of take, an *APIError, an *OutageError or the error of the context.

@@ -394,7 +394,7 @@ func (c *Client) GPUs(ctx context.Context, id string) ([]wire.GPUUse, error) {
 // the job. Send one after each third of SessionSeconds. A heartbeat needs no entry in the Raft log.
 // ErrJobEnded means that the job has ended.
 func (c *Client) Heartbeat(ctx context.Context, id, submitter string) (*wire.HeartbeatAnswer, error) {
-	ctx = overload.Urgent(ctx) // a long pause would end the session
+	ctx = overload.Urgent(ctx) // a long backoff would let the session expire
 	answer, _, err := fetch[wire.HeartbeatAnswer](ctx, c, &call{
 		method: http.MethodPost, path: jobPath(id, "/heartbeat"), in: wire.HeartbeatRequest{Submitter: cmp.Or(submitter, c.submitter)}, retryTimeout: c.retryTimeout,
 	})

@@ -23,12 +23,12 @@ import (
 // watchEvery is how often a Proxy checks the controller of a request in progress.
 const watchEvery = 5 * time.Second
 
-// Proxy returns a handler that forwards all requests to the controllers, with the token of the
-// client instead of that of the request. It tries the next controller if one fails, under one
-// request ID. A response that has started ends when its controller no longer responds. The response
-// of an overloaded controller is passed on, so that its receiver backs off.
+// Proxy returns a handler that forwards all requests to the controllers, replacing each request's
+// token with the client's. If a controller fails, the handler tries the next one with the same
+// request ID. A response that has already started is cut off if its controller stops responding. An
+// "overloaded" response is passed on without a retry, so that the requester backs off.
 //
-// It checks no credentials. The caller must do that.
+// The handler checks no credentials, so the caller must authenticate requests.
 func (c *Client) Proxy() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancel(r.Context())
@@ -119,7 +119,7 @@ func isOverloaded(resp *http.Response) bool {
 		io.Reader
 		io.Closer
 	}{body, resp.Body}
-	start, _ := body.Peek(refusalBody) // the body is shorter
+	start, _ := body.Peek(refusalBody) // a shorter body causes an error, but is still returned
 	var e wire.Error
 	return json.Unmarshal(start, &e) == nil && e.Code == wire.CodeOverloaded
 }

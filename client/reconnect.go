@@ -32,15 +32,15 @@ type reconnector struct {
 	at       *node     // node of the current or last connection, or nil
 	linkedAt time.Time // start of the current or last connection
 	lostAt   time.Time // since when there is no established connection; zero if there is one
-	busyAt   time.Time // when a node has last responded that it is overloaded
+	busyAt   time.Time // when a node last responded that it was overloaded
 	lostErr  error     // why the last connection was lost; nil while it exists
 	moved    bool      // the connection ended because the leader changed
 	declined []*node   // tie-breakers whose first connection was closed, to try the others
 }
 
-// connect opens a connection with try. The retry timeout counts from the last established
-// connection, so that it also ends if nodes accept connections and close them again. It starts again
-// whenever a node responds that it is overloaded.
+// connect opens a connection with try. The retry timeout counts from the loss of the last
+// established connection, so it expires even if nodes keep accepting connections and closing them.
+// The timeout restarts whenever a node responds that it is overloaded.
 func connect[T io.Closer](ctx context.Context, r *reconnector, try func(ctx context.Context, n *node, connected func()) (T, error)) (T, error) {
 	c := r.client
 	waiting := c.waitingNotice(r.lostAt, c.followTimeout(), true)

@@ -70,7 +70,8 @@ type StreamEnd struct {
 
 // Stream copies the output of a job until the job has ended and all existing output was received;
 // gaps are reported. If the connection is lost, it continues at the next byte on any node, and
-// sends one notice. It fails after LongRetryTimeout without a controller, but outlasts any overload.
+// sends one notice. It fails if no controller responds for LongRetryTimeout, but keeps retrying for
+// as long as the controllers are overloaded.
 //
 // It returns the offset at which to continue, and the end of the stream or an error: an *APIError,
 // an *OutageError, an *OutputError or the error of the context. An error does not mean that the job

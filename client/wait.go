@@ -73,9 +73,9 @@ func (c *Client) WaitTerminal(ctx context.Context, id string, maxWait time.Durat
 // Watch calls update with a job at the start, after each change and every few seconds, until update
 // returns true. It returns the last state.
 //
-// It retries during outages up to LongRetryTimeout, and outlasts any overload. An error contains the last
-// known state of the job, and does not mean that the job has failed. See WatchQueued for the end of
-// the context.
+// It retries for up to LongRetryTimeout during an outage, and without a limit during an overload.
+// An error contains the last known state of the job, and does not mean that the job has failed. See
+// WatchQueued for the end of the context.
 func (c *Client) Watch(ctx context.Context, id string, update func(*wire.JobView) bool) (*wire.JobView, error) {
 	defer c.monitor.use()() // also between the requests, so that its connections stay open
 	state := "unknown"
@@ -140,7 +140,7 @@ func (s Since) read(path string, q url.Values, retryTimeout time.Duration) *call
 	return &call{method: http.MethodGet, path: path, retryTimeout: retryTimeout, waits: s.longest()}
 }
 
-// follow returns the next request of a wait for the job or array at path.
+// follow returns the next long-poll request for waiting on the job or array at path.
 func (c *Client) follow(s Since, path string) *call {
 	r := s.read(path, url.Values{}, c.followTimeout())
 	r.follows = true
