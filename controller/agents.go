@@ -161,8 +161,9 @@ func (a agents) Directories(host string, term uint64) (wire.Directories, bool) {
 	return session.DirectoriesOf(view, host), true
 }
 
-// Started implements session.Backend. An agent reports all its running jobs in each new session, so
-// after a failover nearly every report is already in the lease table, and needs no entry.
+// Started implements session.Backend. An agent reports all its running jobs in each new session.
+// After a failover, the lease table already shows nearly all of them as running, so those reports
+// need no Raft log entry.
 func (a agents) Started(ctx context.Context, start *command.JobStart) error {
 	if j := a.c.machine.View().Job(start.Job); j != nil && j.Lease == start.Lease && j.State == model.JobRunning {
 		return nil

@@ -16,8 +16,8 @@ import (
 	"rcd/wire"
 )
 
-// alarms contains the alarms of this controller, one for each code and subject. Alarms that follow
-// from the lease table are not included, see Controller.allAlarms.
+// alarms holds this controller's alarms, one for each code and subject. It excludes the alarms that
+// are derived from the lease table; see Controller.allAlarms.
 type alarms struct {
 	mu  sync.Mutex
 	all map[alarmKey]wire.Alarm

@@ -28,7 +28,7 @@ func TestAlarmsAreLoggedEachMinuteUntilTheyEnd(t *testing.T) {
 		t.Errorf("%d lines about nothing", n)
 	}
 	c.alarms.raise("tables_differ", zero, "look", "")
-	c.alarms.raise("tables_differ", zero.Add(time.Second), "look", " again") // it goes on
+	c.alarms.raise("tables_differ", zero.Add(time.Second), "look", " again") // updates the open alarm
 	if list := c.allAlarms(); len(list) != 1 || !list[0].Since.Equal(zero) || list[0].Message != "look again" {
 		t.Errorf("alarms %+v", list)
 	}

@@ -82,7 +82,8 @@ type Deps struct {
 	// Disk replaces the function that returns the size and the free space of the disk for output
 	// copies and bundles.
 	Disk func(dir string) (size, free int64, err error)
-	// BeforeRaftWrite is raftnode.Deps.BeforeWrite.
+	// BeforeRaftWrite is called before each disk write that Raft waits for, so that tests can
+	// simulate a slow disk. It can be nil. See raftnode.Deps.BeforeWrite.
 	BeforeRaftWrite func()
 	// CopyBytes replaces the limit of 1 GiB for the copy of one output.
 	CopyBytes int64

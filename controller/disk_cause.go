@@ -43,7 +43,7 @@ func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
 		c.use = d.Usage[0]
 	}
 	if d.Cleanup != nil && d.Cleanup.Largest != nil {
-		number, _ := model.ParseJobID(d.Cleanup.Largest.JobID) // addCleanup has formatted it
+		number, _ := model.ParseJobID(d.Cleanup.Largest.JobID) // cannot fail: addCleanup formatted the ID
 		j, bytes := jobs(number), d.Cleanup.Largest.Bytes
 		isMostOfUse := j != nil && j.Submitter == c.use.User && 2*bytes >= c.use.Bytes()
 		if isMostOfUse || (j != nil && bytes > c.use.Bytes()) {
@@ -158,8 +158,8 @@ func (c diskCause) ownerAdvice(host string) string {
 	return "The host deletes an environment once no job uses it. See the usage: rc describe " + host
 }
 
-// remedyFor tells the user reader how to get space on a full disk of host. Only a job's owner is
-// shown the commands that delete the job's files.
+// remedyFor returns advice on freeing space on host's full disk, addressed to the user named by
+// reader. Only a job's owner is shown the commands that delete the job's files.
 func (c diskCause) remedyFor(reader, host string) string {
 	switch j, owner := c.job, c.use.User; {
 	case reader != owner && c.isRunning():

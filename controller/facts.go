@@ -83,14 +83,15 @@ func (a agents) Drain(ctx context.Context, host string, d wire.HostDrain) (jobs 
 		return nil, &session.Refusal{Code: "not_drained", Message: fmt.Sprintf("host %s is no longer drained: the drain was ended meanwhile", host)}
 	}
 	body := &command.HostDrain{Host: host, Off: d.Off, Reason: d.Reason, Shutdown: d.Shutdown}
-	if by := d.By + "@" + host; d.By != "" && model.CheckSubmitter(by) == nil { // a bad name must not prevent a drain
+	// An invalid user name is omitted, because it must not prevent the drain.
+	if by := d.By + "@" + host; d.By != "" && model.CheckSubmitter(by) == nil {
 		body.By = by
 	}
 	if d.Kill {
 		body.DeadlineMS = new(int64)
 	}
 	if !d.Watch && a.c.machine.View().DrainChanges(body) {
-		// The caller makes the command appear in the audit log.
+		// Only commands with a caller appear in the audit log.
 		if _, err := a.recordFor(ctx, command.Caller{Role: model.RoleAgent}, body); err != nil {
 			return nil, fmt.Errorf("drain of %s: %w", host, err)
 		}
@@ -111,7 +112,7 @@ func (a agents) record(ctx context.Context, body any) (uint64, error) {
 	return a.recordFor(ctx, command.Caller{}, body)
 }
 
-// recordFor is record for a command that a caller has requested.
+// recordFor is like record, but attributes the command to caller.
 func (a agents) recordFor(ctx context.Context, caller command.Caller, body any) (uint64, error) {
 	result, index, err := a.c.proposeFor(ctx, caller, body)
 	if err == nil && result.Code != command.OK {

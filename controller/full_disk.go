@@ -68,8 +68,8 @@ func (c *Controller) fullDiskAlarm(since time.Time) wire.Alarm {
 	return alarm
 }
 
-// groupByFullDisk marks the alarms that result from a controller's full disk as parts of its
-// disk_full alarm, if that is among them, so that rc status shows a single problem.
+// groupByFullDisk marks the alarms that a controller's full disk causes as part of its disk_full
+// alarm, so that rc status shows a single problem. It does nothing if there is no such alarm.
 func groupByFullDisk(alarms []wire.Alarm, controller string) {
 	if !slices.ContainsFunc(alarms, func(a wire.Alarm) bool { return a.Code == wire.AlarmDiskFull }) {
 		return
@@ -81,8 +81,8 @@ func groupByFullDisk(alarms []wire.Alarm, controller string) {
 	}
 }
 
-// fullDiskTextFor returns the message that rejects a job of the user reader. Unlike the alarm, it
-// says who can free space, and how.
+// fullDiskTextFor returns the message for rejecting a submission because this controller's disk is
+// full. reader is the submitter. Unlike the alarm, the message says who can free space, and how.
 func (c *Controller) fullDiskTextFor(reader string) string {
 	if d, cause := c.ownDiskCause(); d != nil {
 		return c.refusesJobsText() + cause.text() + ". " + cause.remedyFor(reader, d.hosts[0])

@@ -8,7 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// These limits repeat those of package room, for the reports of agents up to 0.9.0.
+// These thresholds duplicate those in package room. They are used to correct the disk reports of
+// agents up to version 0.9.0.
 const (
 	// ampleSpace is enough free space on a disk of any size.
 	ampleSpace = 200 << 30
@@ -17,7 +18,7 @@ const (
 	fullShare = 10
 )
 
-// diskState is the part of the cluster state that completes a host's report of its disks.
+// diskState is the part of the cluster state that is needed to interpret a host's disk report.
 type diskState interface {
 	Job(number uint64) *model.Job
 	Inabilities(host string) []model.Inability
@@ -79,7 +80,7 @@ func reportedDisks(h session.Contact) []wire.Disk {
 // correctedSpace returns a copy of a disk's space, with the current thresholds applied. Agents up
 // to 0.9.0 report any disk with under 10% free as low, even a huge one, and never as full.
 func correctedSpace(d wire.Disk) *wire.DiskSpace {
-	if d.Space == nil || d.Space.Bytes <= 0 { // in those agents, the size of s3fs overflows
+	if d.Space == nil || d.Space.Bytes <= 0 { // those agents overflow the size of an s3fs mount
 		return nil
 	}
 	space := *d.Space

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// overloadRejections is how many of one user's reads a controller must have rejected in the last
-	// minute before it reports an overload, if it also rejected most of that user's reads. Clients
-	// retry, so a rejection among reads that mostly succeed only causes a short delay.
+	// A controller reports an overload if, in the last minute, it rejected most of one user's reads
+	// and at least overloadRejections of them. Clients retry, so a few rejections among reads that
+	// mostly succeed only cause a short delay.
 	overloadRejections = 10
 	// floodRejections is how many of one user's reads must be rejected in a minute to count as an
 	// overload even if most succeed. An open dashboard stays below it: a page sends about four
@@ -57,8 +57,9 @@ func isMostlyRejected(u api.UserReads) bool {
 }
 
 // replay returns this controller's progress in reapplying its Raft log, or nil if it is not doing
-// so. A replay that waits for an election is not reported, because the cause is then the missing
-// leader. That includes a winner that may lose its leadership before it commits anything.
+// so. It also returns nil while the replay is waiting for an election, because the real problem is
+// then the missing leader. A newly elected leader that may still lose its leadership before it
+// commits anything does not count as a leader.
 func (c *Controller) replay() *wire.Replay {
 	r := c.node.Replay()
 	hasLeader := c.node.Leader().ID != "" && c.node.Elections().Settled

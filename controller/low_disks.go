@@ -17,7 +17,7 @@ import (
 // hosts that mount it.
 type lowDisk struct {
 	wire.Disk
-	// key identifies the disk in the cluster, and name does so in a message.
+	// key identifies the disk across the cluster, and name is what messages call it.
 	key, name string
 	// hosts begins with the host whose report is the most urgent.
 	hosts []string
@@ -32,11 +32,11 @@ type diskStage int
 const (
 	diskLow    diskStage = iota // nothing fails yet, and no results are at risk
 	diskFull                    // writes fail
-	diskAtRisk                  // the host's cleanup may delete an only copy, or has stalled
+	diskAtRisk                  // the host's cleanup may delete the only copy of results, or has stalled
 )
 
-// isFull is like d.IsFull, but also covers a disk of which the host has sent only its cleanup's
-// warning. That happens with old agents, and briefly after an agent starts.
+// isFull is like d.IsFull, but also handles a disk for which the host has sent a cleanup warning
+// and no measurement. That happens with old agents, and briefly after an agent starts.
 func isFull(d wire.Disk) bool {
 	if d.Space == nil && d.Cleanup != nil {
 		return d.Cleanup.FreeBytes < min(fullBelow, d.Cleanup.ReserveBytes)
@@ -206,7 +206,8 @@ func userWarnings(disks []*lowDisk, jobs func(uint64) *model.Job) map[string]str
 	warnings := map[string]string{}
 	for _, d := range disks {
 		c := causeOf(d.Disk, jobs)
-		// Without a measurement of the disk, volumes or other files may take more than the user's job.
+		// Warn only if the disk was measured. Otherwise only the largest job is known, and volumes
+		// or other files may use more space than that job.
 		if user := c.use.User; user != "" && d.Space != nil && warnings[user] == "" {
 			kind, bytes := c.largestKind()
 			warnings[user] = fmt.Sprintf("%s, and you are its largest user, with %s of %s. %s",

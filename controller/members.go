@@ -144,14 +144,15 @@ const promoteChecks = 5
 // promotions is what a leader knows about the non-voters. After a change of leadership, the next
 // leader starts again.
 type promotions struct {
-	goal    uint64         // last index of the leader at the previous check
-	applied uint64         // its applied index at that time
-	steady  map[string]int // number of consecutive passed checks by controller
+	goal    uint64         // the leader's last log index at the previous check
+	applied uint64         // the leader's applied index at the previous check
+	steady  map[string]int // for each non-voter, the number of consecutive checks that it passed
 }
 
-// promote gives a vote to a non-voter that has stored and applied the complete log for some seconds.
-// All voters must have stored it too: otherwise a voter would not know the new one, and reject it
-// as a leader. The goal is that of the previous check, so that a busy cluster can reach it.
+// promote turns a non-voter into a voter once it has stored and applied the whole Raft log for
+// several seconds. All voters must have stored the log too. Otherwise a voter might not know about
+// the new member, and would reject it as leader. Members are compared with the leader's indexes
+// from the previous check, so that they can catch up even in a busy cluster.
 func (c *Controller) promote(ctx context.Context, p *promotions) {
 	goal, applied, waiting := p.goal, p.applied, map[string]string{}
 	defer func() { c.nonVoters.Store(&waiting) }()
@@ -205,8 +206,9 @@ func behind(p wire.RaftPeer, goal uint64) string {
 	return ""
 }
 
-// unapplied returns how far a controller has replayed the log, or "" if it has reached goal. The goal
-// must be an applied index, because membership changes advance only the last index.
+// unapplied describes a controller's progress in replaying the Raft log, or returns "" if it has
+// applied goal. goal must be the leader's applied index and not its last index, because membership
+// changes advance only the last index.
 func unapplied(p wire.RaftPeer, goal uint64) string {
 	if p.Applied >= goal {
 		return ""

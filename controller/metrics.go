@@ -143,7 +143,7 @@ func (c *Controller) ownMetrics(ctx context.Context, emit metrics.Emit) {
 	emit(metricSnapshot, float64(s.LastSnapshot))
 	remaining := uint64(0)
 	if r := c.replay(); r != nil {
-		remaining = max(r.Target-r.Applied, 1) // a snapshot counts as one
+		remaining = max(r.Target-r.Applied, 1) // nonzero even while a snapshot is loading
 	}
 	emit(metricReplay, float64(remaining))
 	emit(metricStarved, metrics.Bool(c.starvation.isRecent()))

@@ -74,7 +74,7 @@ func (c *Controller) propose(ctx context.Context, body any) (command.Result, uin
 	return c.proposeFor(ctx, command.Caller{}, body)
 }
 
-// proposeFor is propose for a command that a caller has requested.
+// proposeFor is like propose, but attributes the command to caller.
 func (c *Controller) proposeFor(ctx context.Context, caller command.Caller, body any) (command.Result, uint64, error) {
 	command.Lower(body, c.machine.View().FeatureLevel())
 	encoded, err := command.Command{Caller: caller, Body: body}.Encode()

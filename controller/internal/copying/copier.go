@@ -129,9 +129,11 @@ type Copier struct {
 // task is the goroutine that copies one output.
 type task struct {
 	job      uint64
-	lastTurn time.Time     // or when the task began; owned by Run
-	hadTurn  bool          // owned by Run
-	returned time.Time     // of its host; zero after a reported length or a turn; owned by Run
+	lastTurn time.Time // or when the task began; owned by Run
+	hadTurn  bool      // owned by Run
+	// returned is when the job's host reconnected. It is reset once the host reports the log length
+	// or the job is polled; see awaitsLength. It is owned by Run.
+	returned time.Time
 	turn     chan struct{} // receives when the job has a turn
 	changed  chan struct{} // receives when the job has changed
 	done     chan struct{} // closed when the task is removed
@@ -314,9 +316,10 @@ func (k *Copier) cleanUp(store *copies.Store) {
 	}
 }
 
-// resume checks the jobs on hosts that have returned, or all jobs. It starts the copies of running
-// jobs, and adds ended jobs to the backlog. It begins with the newest, because they have priority for
-// space. It returns the hosts that have returned.
+// resume finds jobs whose logs still need copying, among the jobs on reconnected hosts and those
+// numbered below k.below. It starts copying for running jobs, and adds finished jobs to the
+// backlog. It begins with the newest jobs, because they have priority for disk space. It returns
+// the hosts that have reconnected since the previous call.
 func (k *Copier) resume(store *copies.Store) (returned map[string]bool) {
 	k.mu.Lock()
 	hosts, below := k.hosts, k.below

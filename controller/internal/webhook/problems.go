@@ -61,11 +61,13 @@ func (w *Sender) WatchProblems(ctx context.Context, c Inspector) {
 type problemWatch struct {
 	began time.Time
 	seen  map[string]time.Time // when each problem was last found, by its key
-	// aspects holds the title and hosts of each announced problem, by its key.
+	// aspects holds the title and hosts of each announced problem. It is indexed by the problem's
+	// key, and then by the title or host name.
 	aspects map[string]map[string]*aspect
 }
 
-// aspect is the title or one host of a problem that a webhook has announced.
+// aspect tracks one part of an announced problem: its title or one of its hosts. A new aspect
+// triggers another webhook for the same problem.
 type aspect struct {
 	sinceMS   int64     // the cluster time at which it appeared
 	seen      time.Time // when it was last found
@@ -74,7 +76,8 @@ type aspect struct {
 
 // changes returns the commands that update the problems in the cluster state (stored) to match the
 // current ones (found). Once a problem has lasted for afterMS, its command sets Posted, which
-// triggers a webhook. A full disk and results at risk cannot wait, so a second check is enough.
+// triggers a webhook. An alarm about a full disk or results at risk is urgent, so it is posted as
+// soon as a second check finds it.
 func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowMS, afterMS int64) (out []command.ProblemSet) {
 	rows := map[string]*model.Problem{}
 	for _, p := range stored {
@@ -88,7 +91,9 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 				continue
 			}
 			p.SeenMS = old.SeenMS
-			out = append(out, command.ProblemSet{Problem: p}) // only a change of Posted triggers a webhook
+			// Clear Posted and then set it again, because only a change of Posted triggers a
+			// webhook.
+			out = append(out, command.ProblemSet{Problem: p})
 			p.Posted = true
 		case old == nil || old.SeenMS > nowMS: // the cluster time may have been set back
 			p.SeenMS = nowMS
@@ -116,7 +121,7 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 
 // isUnobservable reports whether a problem may be absent only because its machines are silent.
 func isUnobservable(p *model.Problem, silent map[string]bool) bool {
-	if isAboutDisk(p) && p.Hosts != "" { // one host is enough to observe a share
+	if isAboutDisk(p) && p.Hosts != "" { // any reachable host can observe a shared disk
 		return !slices.ContainsFunc(p.Hosts.Names(), func(host string) bool { return !silent[host] })
 	}
 	return slices.ContainsFunc(machinesOf(p), func(name string) bool { return silent[name] })
@@ -143,9 +148,9 @@ func (w *problemWatch) announce(p *model.Problem) {
 	}
 }
 
-// hasNews tracks the title and hosts of an announced problem, so that it cannot hide a new one with
-// the same key. Once a new title or host has lasted for afterMS, it records p as announced and
-// returns true.
+// hasNews reports whether an announced problem needs another webhook, because a new title or host
+// has lasted for afterMS. Otherwise an open problem would hide a new one with the same key. It
+// updates w.aspects, and records p as announced if it returns true.
 func (w *problemWatch) hasNews(stored, p *model.Problem, silent map[string]bool, nowMS, afterMS int64) bool {
 	switch {
 	case w.aspects[p.Key()] != nil:
@@ -156,7 +161,7 @@ func (w *problemWatch) hasNews(stored, p *model.Problem, silent map[string]bool,
 	}
 	rememberFor := goneAfter
 	if isAboutDisk(p) {
-		afterMS, rememberFor = 1, diskGoneAfter // 1: at the next check
+		afterMS, rememberFor = 1, diskGoneAfter // with 1 ms, the next check announces the change
 	}
 	known, due := w.aspects[p.Key()], false
 	for _, name := range aspectsOf(p) {
@@ -187,7 +192,8 @@ func (w *problemWatch) hasNews(stored, p *model.Problem, silent map[string]bool,
 // machinesOf returns the names of the controllers and hosts that a problem concerns. For a problem
 // that was stored without its hosts, it returns every word that may be such a name.
 func machinesOf(p *model.Problem) []string {
-	if p.Code == wire.AlarmWriteOffWithheld { // it can end while some of its hosts remain unreachable
+	// This alarm can end while some of its hosts remain unreachable, so they must not keep it open.
+	if p.Code == wire.AlarmWriteOffWithheld {
 		return nil
 	}
 	if p.Hosts != "" {
