@@ -31,8 +31,8 @@ type alertLine struct {
 	IsCommand bool
 }
 
-// titleOf returns the title of a problem. It begins with a capital letter if its first word is known
-// not to be a name.
+// titleOf returns a problem's title. It capitalizes the first word, unless that word may be a name
+// such as a host's.
 func titleOf(p wire.Problem) string {
 	title := cmp.Or(p.Title(), p.Code)
 	word, _, _ := strings.Cut(title, " ")

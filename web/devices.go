@@ -21,7 +21,7 @@ type hostGroup struct {
 	Inventory   string // the hardware of all its devices
 	Uniform     bool   // they are all the same
 	Groups      []deviceGroup
-	Sampled     bool // it has jobs, whose use of GPUs changes without events
+	Sampled     bool // the host has jobs, so the page polls: GPU usage changes without events
 }
 
 // show sets the groups of the devices.

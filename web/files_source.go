@@ -123,7 +123,8 @@ type resultFile struct {
 	stored bool // on the controllers; otherwise on the host
 }
 
-// listResults returns the results at or below a path in their order, and why some may be missing or old.
+// listResults returns the results at or below a path, sorted by path. warning explains why some may
+// be missing or out of date.
 func (s *resultSource) listResults(ctx context.Context, name string) (files []resultFile, warning string, err error) {
 	add := func(e bundle.Entry, isStored bool) {
 		if e.Type != bundle.Dir && (name == "." || bundle.Within(string(e.Path), name)) {

@@ -54,8 +54,8 @@ func (s *resultSource) volumePathOnHost(v model.Volume, name string) string {
 	return "~/" + onHost
 }
 
-// list returns the sorted results and output volume files at or below a path, and why some may be
-// missing or old.
+// list returns the results and output volume files at or below a path, sorted by path. warnings
+// explain why some may be missing or out of date.
 func (s *resultSource) list(ctx context.Context, name string) (files []resultFile, warnings []string, err error) {
 	type part struct {
 		files   []resultFile
@@ -91,8 +91,8 @@ func (s *resultSource) list(ctx context.Context, name string) (files []resultFil
 	return files, warnings, nil
 }
 
-// listVolume returns the current files of a volume that are at or below a path. limit is the size
-// of the longest list in bytes.
+// listVolume returns the current files of a volume that are at or below a path. limit is the
+// maximum size of the host's listing, in bytes.
 func (s *resultSource) listVolume(ctx context.Context, v model.Volume, name string, limit int) (files []resultFile, warning string, err error) {
 	if !v.Contains(name) {
 		name = v.Path

@@ -82,8 +82,9 @@ func markUsedOutside(t *wire.Timeline, ids ...string) {
 	}
 }
 
-// lanes returns the timeline as HTML with one SVG for each host. The colours are in the stylesheet. me is
-// the person who looks at it. The captions of alerted devices and hosts omit the cause.
+// lanes returns the timeline as HTML, with one SVG for each host. The colors are in the stylesheet.
+// me is the viewing user. alerted lists the devices and hosts whose outage an alert already
+// explains, so their captions omit the cause.
 func lanes(t *wire.Timeline, me string, alerted ...string) template.HTML {
 	if len(t.Devices) == 0 {
 		return `<p class="muted">There are no devices to show.</p>`

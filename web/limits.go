@@ -11,8 +11,9 @@ import (
 	"rcd/wire"
 )
 
-// The API limits the reads of a page, but decoding and rendering them takes more CPU time and memory
-// than the reads themselves. So users also take turns for pages.
+// The API limits the reads that a page makes, but decoding and rendering the responses takes more
+// CPU time and memory than the reads themselves. The dashboard therefore has its own limiter, in
+// which users take turns (see package turns).
 const (
 	// pageQueueWait limits how long a page waits for its turn. It is longer than for the API, because
 	// browsers do not retry.
@@ -20,18 +21,21 @@ const (
 	// retrySeconds is the time after which a browser reloads a page that was rejected.
 	retrySeconds = "5"
 
-	// userPages limits the pages of one user that are waiting for the API, each of which counts as
-	// pageBytes of memory.
+	// userPages is how many of one user's pages can wait for the API at once. The limiter enforces
+	// this by charging each page pageBytes of memory.
 	userPages = 4
 	pageBytes = turns.MaxUserBytes / userPages
-	// partBytes is the estimate for a picture or a panel. It allows the six parallel requests of a browser.
+	// partBytes is the memory charged for a picture or a panel. It is small enough to allow the six
+	// parallel requests that a browser makes.
 	partBytes = turns.MaxUserBytes / 8
 )
 
-// userOf returns the user whose turn a visit takes. Tokens without a name share one for each role.
+// userOf returns the user name under which the limiter counts a visit. Tokens without a name count
+// as one user for each role.
 func userOf(who *wire.Whoami) string { return cmp.Or(who.Name, "role="+who.Role) }
 
-// admit waits for the turn of a visit that will wait for the API next, and keep some bytes of memory.
+// admit waits for the visit's turn in the limiter. It then releases the slot, because the visit
+// waits for the API next, but leaves kept bytes of memory charged to the user.
 func (v *visit) admit(kept int64) error {
 	if err := v.turn.Wait(v.ctx); err != nil {
 		return err
@@ -46,7 +50,8 @@ func (v *visit) Close() {
 	v.Client.Close()
 }
 
-// slotWriter is the response of a visit that renders it in a slot.
+// slotWriter is the ResponseWriter of a visit that holds a limiter slot while it renders. It lets
+// compressed release the slot before writing to the browser.
 type slotWriter struct {
 	http.ResponseWriter
 	turn *turns.Request
@@ -55,8 +60,9 @@ type slotWriter struct {
 // Unwrap gives an http.ResponseController access to deadlines.
 func (w slotWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// renderInSlot waits for a slot, and returns the writer for the response. compressed releases the slot.
-// It waits as long as the browser does, because the time for the page's reads may be used up.
+// renderInSlot waits for a limiter slot, and returns the writer for the response. The function
+// compressed releases the slot. The wait uses the request's context instead of v.ctx, whose timeout
+// the page's API reads may have used up.
 func (v *visit) renderInSlot(w http.ResponseWriter) (http.ResponseWriter, error) {
 	return slotWriter{w, v.turn}, v.turn.Wait(v.r.Context())
 }

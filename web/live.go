@@ -224,7 +224,7 @@ func (s *screen) html() template.HTML {
 // options returns how to read the output of a job into the screen, from the last lines on.
 func (s *screen) options(lines int) client.StreamOptions { return optionsFor(s, lines) }
 
-// optionsFor is screen.options for a writer that passes the output on to a screen.
+// optionsFor is like screen.options, but accepts any writer that forwards the output to a screen.
 func optionsFor(screen io.Writer, lines int) client.StreamOptions {
 	stdout, stderr := textfmt.SeparateStreams(screen, screen)
 	return client.StreamOptions{Stdout: stdout, Stderr: stderr, Tail: &lines, Gap: func(g client.Gap) error {

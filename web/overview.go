@@ -22,20 +22,20 @@ const (
 	soon = time.Minute
 )
 
-// overviewPage answers, in this order: is the cluster healthy, can I have a device, what needs a person, why
-// does my job wait, and who uses what.
+// overviewPage answers these questions, in order: Is the cluster healthy? Is a device free? What
+// needs attention? Why is my job waiting? Who is using what?
 type overviewPage struct {
 	Status     *wire.Status
-	Tolerated  int // controllers that may fail
+	Tolerated  int // how many controllers can safely fail
 	Today      wire.UsageRow
 	Alerts     []alert // the first ones, serious before minor
 	MoreAlerts int
 	Lanes      template.HTML // "" if no device was used
-	Back       string        // "" fits the timeline to the activity
+	Back       string        // how far back the timeline goes, such as "6h"; "" fits it to the activity
 	Choices    []string
 	Queue      *wire.Queue
 	Events     []happening
-	Longest    *time.Time // when the ordinary job that waits longest was queued
+	Longest    *time.Time // when the longest-waiting ordinary job was queued
 	MayHold    bool
 	Free       int // devices
 	// Start is when a job of this person for one GPU would start, if none is free; nil: not known.
@@ -110,7 +110,9 @@ func (v *visit) overview() (any, error) {
 		}
 	}
 	var alerted []string
-	if p.MoreAlerts == 0 { // otherwise, the alert may not be on this page
+	// Omit an outage's cause elsewhere on the page only if all alerts are shown. Otherwise the
+	// alert that explains it may be hidden.
+	if p.MoreAlerts == 0 {
 		alerted = alertedOutages(p.Status)
 	}
 	p.Events = recent(p.Status, timeline, alerted...)
@@ -121,7 +123,8 @@ func (v *visit) overview() (any, error) {
 	return p, nil
 }
 
-// limitArrays shortens the list of arrays. Those with waiting jobs come first, because the queue omits their jobs.
+// limitArrays keeps the first arraysShown arrays. Arrays with waiting jobs come first, because the
+// queue does not list those jobs individually.
 func limitArrays(q *wire.Queue) {
 	var waiting, others []wire.QueuedArray
 	for _, a := range q.Arrays {

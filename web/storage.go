@@ -47,7 +47,8 @@ func (v *visit) storage() (any, error) {
 	return p, nil
 }
 
-// hostDisks returns the disks for the page of a host, which is also useful without them.
+// hostDisks returns the disks to show on a host's page. It returns no error, because the page is
+// still useful without them.
 func (v *visit) hostDisks(host string) hostDisks {
 	s, err := v.Storage(v.ctx, host)
 	if err != nil || len(s.Hosts) != 1 {
@@ -92,7 +93,7 @@ func (d disk) Largest() []wire.StorageUse { return d.Usage[:min(len(d.Usage), us
 // Users returns all the usage of a disk.
 func (d disk) Users() storageUsers { return storageUsers{d.Usage, d.Partial} }
 
-// hostRow is a host with what its state word does not say about its disks.
+// hostRow is a host together with any disk trouble, which the host's state does not show.
 type hostRow struct {
 	wire.Host
 	DiskTrouble string // see wire.HostStorage.Trouble

@@ -36,7 +36,8 @@ func fitToActivity(t *wire.Timeline) (hasPeriods bool) {
 	return hasPeriods
 }
 
-// limitFuture ends a timeline of up to an hour after a third of that time, so that the past has most of the width.
+// limitFuture limits the future part of a timeline to a third of its past part, so that the past
+// takes most of the width. It applies only if the past part is at most an hour.
 func limitFuture(t *wire.Timeline) {
 	if past := t.Now.Sub(t.From); past > 0 && past <= time.Hour {
 		endAfter(t, past/3)
