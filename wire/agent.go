@@ -149,8 +149,8 @@ type Welcome struct {
 	// Facts is the Digest of the stored facts of the host, so that unchanged facts are not sent
 	// again after a failover. If it is empty, the agent sends all facts.
 	Facts []byte `cbor:"7,keyasint,omitempty"`
-	// SpreadMS is the period over which hosts spread their connections to the next leader. It is 0 in a
-	// small cluster, and from a build that does not report it.
+	// SpreadMS is the period over which hosts stagger their reconnections after a leader change. It
+	// is 0 in a small cluster, or if the controller is too old to report it.
 	SpreadMS int64 `cbor:"1040,keyasint,omitempty"`
 }
 

@@ -461,7 +461,8 @@ type Ready struct {
 type Error struct {
 	Code    string `json:"error"`
 	Message string `json:"message"`
-	// Replaying, with no_leader or not_ready: the cause is a controller that is replaying its Raft log.
+	// Replaying is set with no_leader or not_ready if the cause is a controller that is replaying
+	// its Raft log.
 	Replaying bool `json:"replaying,omitempty"`
 }
 
@@ -730,7 +731,7 @@ const (
 	WaitGroup          = "host_of_group"
 	WaitDeviceFull     = "device_full"
 	WaitDisplay        = "display_card"
-	WaitVolume         = "volume" // other hosts lack the job's volumes; Devices, if any, are idle there
+	WaitVolume         = "volume" // other suitable hosts lack the job's volumes; Devices lists their idle devices
 	WaitHostOutdated   = "host_outdated"
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"

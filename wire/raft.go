@@ -39,7 +39,8 @@ type RaftStatus struct {
 	// OutputCopies is the state of the local output copies; omitted if they are disabled.
 	OutputCopies *OutputCopies `json:"output_copies,omitempty"`
 	PlainHTTP    string        `json:"plain_http,omitempty"` // the address of --plain-http
-	// Replaying: this controller or the leader is replaying its log. RaftPeer has the progress.
+	// Replaying is set if this controller or the leader is replaying its Raft log. RaftPeer.Replay
+	// contains the progress.
 	Replaying bool `json:"replaying,omitempty"`
 }
 
@@ -127,15 +128,17 @@ type RaftPeer struct {
 	HeldLevel uint32 `json:"held_feature_level,omitempty"`
 	// Alarms are the conditions that this member reports.
 	Alarms []Alarm `json:"alarms,omitempty"`
-	// Slow: it is not reachable, but probably only because it or the controller that responds is too slow.
+	// Slow is set if the member is unreachable, but probably only because either the member or the
+	// responding controller is too slow.
 	Slow bool `json:"slow,omitempty"`
-	// Replay and Overload are omitted unless it is replaying its log, or overloaded.
+	// Replay is set only while the member is replaying its Raft log, and Overload only while it is
+	// overloaded.
 	Replay   *Replay   `json:"replay,omitempty"`
 	Overload *Overload `json:"overload,omitempty"`
-	// Elections is how many elections after a timeout it has witnessed in the last 10 minutes.
+	// Elections is how many timeout-triggered elections the member has seen in the last 10 minutes.
 	Elections int `json:"recent_elections,omitempty"`
-	// FailedElections is how many elections in a row it has seen end without a lasting leader.
-	// Versions up to 0.9.0 report none.
+	// FailedElections is how many consecutive elections the member has seen end without a stable
+	// leader. Versions up to 0.9.0 do not report it.
 	FailedElections int `json:"failed_elections,omitempty"`
 	// LogWriteMS is how long its latest write to the Raft log took. Versions up to 0.9.0
 	// report none.
@@ -242,8 +245,8 @@ type RaftEntry struct {
 	// Routine: hosts or controllers send such commands all the time, and this one has changed no job, device or host.
 	// The steps of a copy of files or of a connection are routine too, except for a failure.
 	Routine bool `json:"routine,omitempty"`
-	// Repeat: the cluster already had this request or report, so the job did not start or finish
-	// again. Agents repeat their reports after they reconnect.
+	// Repeat is set if the cluster had already processed this request or report, so the job did not
+	// start or finish again. Agents repeat their reports after they reconnect.
 	Repeat bool `json:"repeat,omitempty"`
 }
 
@@ -313,8 +316,9 @@ type Change struct {
 	Index    uint64 `json:"index"`
 	Position int    `json:"position"` // of the command in its entry, from 0
 	Time     string `json:"time"`     // RFC 3339 with milliseconds, UTC
-	// Who is the name of the token. If Claimed is true, it is only the submitter that the request
-	// named with a token from RC_TOKENS, or the USER@HOST who ran rcd agent drain.
+	// Who is the name of the token. If Claimed is true, Who is unverified: it is either the
+	// submitter named in a request that used a token from RC_TOKENS, or the USER@HOST who ran rcd
+	// agent drain.
 	Who       string `json:"who"`
 	Claimed   bool   `json:"claimed"`
 	Role      string `json:"role"`

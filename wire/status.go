@@ -75,13 +75,14 @@ type Problem struct {
 	Rack       string `json:"rack,omitempty"`
 	// Service is the name of the service that has the problem.
 	Service string `json:"service,omitempty"`
-	// PartOf is set if another problem includes this one. It names that problem's silent rack, or its host or
-	// controller with a full disk. This problem is listed for programs that look for its code; show only the
-	// other one to people.
+	// PartOf is set if another problem includes this one. It names the subject of the other
+	// problem: an unreachable rack, or a host or controller with a full disk. This problem is still
+	// listed for programs that look for its code, but people should be shown only the other one.
 	PartOf string `json:"part_of,omitempty"`
 	// Replay is the progress of a Controller that is replaying its log.
 	Replay *Replay `json:"replay,omitempty"`
-	// User has sent the most reads that an overloaded Controller has rejected. Only administrators receive it.
+	// User is the user whose reads took the most time among those who overloaded Controller. Only
+	// administrators receive it.
 	User string `json:"user,omitempty"`
 	// Alternatives are steps for when Command does not help. They can be destructive.
 	Alternatives []Alternative `json:"alternatives,omitempty"`
@@ -149,7 +150,7 @@ const (
 	ProblemLink        = "controller_link_failed" // between two controllers that work
 )
 
-// The codes of problems with the load of the controllers.
+// The codes of problems that concern controller load.
 const (
 	ProblemOverloaded = "controller_overloaded" // it rejects reads, or is short of CPU time
 	ProblemReplaying  = "controller_replaying"  // it has not applied its Raft log yet

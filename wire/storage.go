@@ -184,7 +184,7 @@ type StorageUse struct {
 // Bytes returns the total size of the user's volumes, results and environments.
 func (u StorageUse) Bytes() int64 { return u.VolumeBytes + u.ResultBytes + u.EnvironmentBytes }
 
-// Plus returns the sum of two entries, with the user of v.
+// Plus returns the sum of u and v. The result has v's user and the older measurement time.
 func (u StorageUse) Plus(v StorageUse) StorageUse {
 	v.VolumeBytes += u.VolumeBytes
 	v.ResultBytes += u.ResultBytes
