@@ -22,8 +22,8 @@ var desktopFiles = []string{".ds_store", ".localized", "icon\r", "thumbs.db", "e
 
 // IsDesktopMetadata reports whether a slash-separated path names a file that a file manager creates
 // without being asked. That includes the ._NAME files in which macOS stores extended attributes.
-// Programs can use such names too, so a file that rc has transferred must count as data, unless it
-// IsFinderSettings.
+// Programs can use such names too, so callers must treat a file that rc has transferred as data,
+// unless IsFinderSettings also matches it.
 func IsDesktopMetadata(name string) bool {
 	name = path.Base(name)
 	return strings.HasPrefix(name, "._") || slices.Contains(desktopFiles, strings.ToLower(name))

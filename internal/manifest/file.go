@@ -59,7 +59,8 @@ type Record struct {
 	// Stored is the version that rc may replace or delete. It is nil if that equals Local, and has no
 	// Kind if rc did not write the file.
 	Stored *Version `cbor:"4,keyasint,omitempty"`
-	// Pending means that a sync has set out to change the path from Stored to Local.
+	// Pending means that a sync has started to change the path from Stored to Local, and may not
+	// have finished.
 	Pending bool `cbor:"5,keyasint,omitempty"`
 }
 
@@ -67,11 +68,12 @@ type Record struct {
 type Header struct {
 	// Source identifies the machine and directory from which the files were last uploaded.
 	Source string `cbor:"1,keyasint,omitempty"`
-	// Current, on the host, has the sources that have synced the volume. A value is false if another
-	// source has changed the volume since.
+	// Current is used only on the host. Its keys are the Source values of all syncs to the volume.
+	// A value is false if another source has changed the volume since that source's last sync.
 	Current map[string]bool `cbor:"2,keyasint,omitempty"`
-	// Since, on the client, is set if the uploaded files are unknown. There are no records then, and
-	// whatever was modified after this time, in Unix nanoseconds, counts as changed.
+	// Since is used only on the client, and is set if the uploaded files are unknown. The manifest
+	// then has no records, and any file modified after this time, in Unix nanoseconds, counts as
+	// changed.
 	Since int64 `cbor:"3,keyasint,omitempty"`
 }
 

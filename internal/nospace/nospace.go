@@ -12,8 +12,9 @@ const (
 	Quota       // EDQUOT
 )
 
-// signs are in lowercase. The error numbers, which are Linux's, also match translated messages. A
-// bare "quota exceeded" is omitted, because package servers use it for rate limits.
+// signs lists the lowercase phrases that indicate each cause. The Linux error numbers also match
+// translated messages. A bare "quota exceeded" is omitted, because package servers use it for rate
+// limits.
 var signs = map[Cause][]string{
 	Disk:  {"no space left on device", "[errno 28]", "(os error 28)", "nospacelefterror"},
 	Quota: {"disk quota exceeded", "[errno 122]", "(os error 122)"},

@@ -79,7 +79,9 @@ type builder struct {
 
 	suspect      *localOutcome // set if the last attempt installed local packages, and then its setup failed
 	withoutLocal *problem      // why this attempt omits the local packages, or nil
-	indexLacksUV bool          // provideUV failed, and would fail again
+	// indexLacksUV is set if provideUV failed because no package index has uv, so that a retry
+	// would fail too.
+	indexLacksUV bool
 }
 
 func (w *builder) attemptFromEmpty() (*built, error) {

@@ -25,7 +25,7 @@ func fakePython(args []string) error {
 		os.WriteFile(filepath.Join(env, "bin/python"), nil, 0o644), os.WriteFile(filepath.Join(env, "pyvenv.cfg"), nil, 0o644))
 }
 
-// fakeIndex has the releases, the newest first, with their requirement.
+// fakeIndex lists the available releases, newest first, as name, version and optional dependency.
 var fakeIndex = [][3]string{{"numpy", "2"}, {"numpy", "1"}, {"six", "2"}, {"six", "1"}, {"dateutil", "1", "six"}, {fakeSource, "1"}}
 
 // fakeSource is the only package without a wheel.

@@ -15,7 +15,7 @@ type distribution struct {
 	fromDirectory bool // as opposed to an index, an archive or a repository
 }
 
-// matches reports whether d has the local version of p, ignoring a suffix such as +cu128. An
+// matches reports whether d has the version that p specifies, ignoring a suffix such as +cu128. An
 // editable project matches if it was installed from a directory.
 func (d distribution) matches(p packagelist.Package) bool {
 	if p.Role == packagelist.Editable {

@@ -28,7 +28,8 @@ type localRecord struct {
 	Editables string   `json:"editables,omitempty"` // see localPackages.editables
 	TopLevel  []string `json:"top_level,omitempty"` // package names
 	Notices   []string `json:"notices,omitempty"`   // printed by every job that uses the environment
-	// Provisional means that a failure may be temporary, so later submissions build again.
+	// Provisional means that a package failed to install for a reason that may be temporary, so
+	// later submissions rebuild the environment.
 	Provisional bool `json:"provisional,omitempty"`
 }
 
@@ -38,7 +39,8 @@ func HasLocalPackages(dir string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// readLocalPackages ignores the list if an image, conda or pixi provides the packages.
+// readLocalPackages reads the package list from the job's upload. It ignores the list if an image,
+// conda or pixi provides the packages.
 func (j *job) readLocalPackages() (localPackages, error) {
 	if j.Image != "" || j.replacesEnvironment() || !j.files.isSubmitted(packagelist.FileName) || !HasLocalPackages(j.Files) {
 		return localPackages{}, nil
@@ -60,7 +62,7 @@ func (l localPackages) withRole(roles ...packagelist.Role) packagelist.List {
 	return slices.DeleteFunc(slices.Clone(l.list), func(p packagelist.Package) bool { return !slices.Contains(roles, p.Role) })
 }
 
-// editables identifies the set of editable projects.
+// editables returns a string that identifies the set of editable projects, for comparing builds.
 func (l localPackages) editables() string {
 	var all []string
 	for _, p := range l.withRole(packagelist.Editable) {
@@ -105,8 +107,9 @@ func (o localOutcome) isTemporary() bool {
 	return o.skipped != nil && o.skipped.temporary
 }
 
-// record compares the list with what is installed after the setup, which can both repair a failure
-// and replace a package. The notices refer to the log of job, which ran the build.
+// record builds the localRecord by comparing the list with the packages installed after the setup,
+// because the setup can install a package that failed or replace one that succeeded. job is the ID
+// of the job that ran the build; the notices point to its log.
 func (l localPackages) record(outcome localOutcome, installed map[string]distribution, job string) localRecord {
 	r := localRecord{Editables: l.editables()}
 	for _, p := range l.withRole(packagelist.TopLevel) {

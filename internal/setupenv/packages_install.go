@@ -16,8 +16,9 @@ import (
 	"rcd/internal/packagelist"
 )
 
-// One uv command normally installs all local packages. If it fails, smaller commands find out what
-// the host can install. uv's output never selects packages; it only tells whether a failure is final.
+// One uv command normally installs all local packages. If it fails, smaller commands find out which
+// packages the host can install. uv's output is never used to choose packages, only to decide
+// whether a failure is permanent or temporary.
 
 // failureLines is how much of uv's output the log shows for a package that cannot be installed.
 const failureLines = 15
@@ -107,7 +108,7 @@ func (w *builder) installLocal(env string) (localOutcome, error) {
 func (in *installer) install() error {
 	var err error
 	if in.workDir, err = filepath.EvalSymlinks(filepath.Join(in.dir, projectDir, in.startDir())); err != nil {
-		in.workDir = filepath.Join(in.dir, projectDir) // the setup creates the directory
+		in.workDir = filepath.Join(in.dir, projectDir) // the directory does not exist until the setup creates it
 	}
 	published := in.local.withRole(packagelist.TopLevel, packagelist.Dependency)
 	constraints, err := in.writeList("constraints", pins(published))
@@ -150,8 +151,8 @@ func (in *installer) installEditables() error {
 	return in.buildDependencies()
 }
 
-// buildDependencies installs the missing dependencies that have no wheel. Some may be for another
-// platform, so only a failure of the host is an error.
+// buildDependencies installs the missing dependencies that have no wheel. Some may be meant for
+// another platform, so it ignores a package's failure unless the cause is host-wide.
 func (in *installer) buildDependencies() error {
 	installed := installedIn(in.env)
 	for _, p := range in.local.withRole(packagelist.Dependency) {
@@ -187,8 +188,9 @@ func (in *installer) installWheels(packages packagelist.List) error {
 	return inHalves(packages, in.installWheels)
 }
 
-// installTopLevel adds what the wheels require on this host, and then the packages without a wheel.
-// Those are installed singly, so that a slow build does not fail over and over.
+// installTopLevel installs the top-level packages with their dependencies: first all that have a
+// wheel, and then the rest. The rest are installed one at a time, so that a slow source build that
+// fails is not repeated.
 func (in *installer) installTopLevel() error {
 	var wheels, others packagelist.List
 	for _, p := range in.local.withRole(packagelist.TopLevel) {
@@ -245,9 +247,11 @@ func (in *installer) installOne(p packagelist.Package, attempts ...[]string) err
 	return nil
 }
 
-// pipInstall runs uv pip install so that uv never looks up an editable project in an index, where
-// the name may belong to a stranger. An override with an impossible marker drops all requirements on
-// the projects in omit, and a build constraint points build requirements to each project's directory.
+// pipInstall runs uv pip install. It prevents uv from looking up an editable project in a package
+// index, where the same name may belong to someone else's package:
+//
+//   - An override with an impossible marker drops all requirements on the projects in omit.
+//   - A build constraint resolves build requirements on an editable project to its directory.
 func (in *installer) pipInstall(log io.Writer, omit packagelist.List, args ...string) error {
 	var never, directories []string
 	for _, p := range omit {
@@ -267,7 +271,9 @@ func (in *installer) pipInstall(log io.Writer, omit packagelist.List, args ...st
 		args = append(args, "--"+option, file)
 	}
 	if HasCommands(in.Text) && !callsUV(in.Text) {
-		args = append(args, "--link-mode", "copy") // a setup written for pip may edit installed files, and so uv's cache
+		// A setup written for pip may edit installed files. If they were links, that would also
+		// change uv's cache.
+		args = append(args, "--link-mode", "copy")
 	}
 	return in.uvPip(log, "install", args...)
 }
@@ -276,7 +282,7 @@ func (in *installer) pipInstall(log io.Writer, omit packagelist.List, args ...st
 func (in *installer) uvPip(log io.Writer, verb string, args ...string) error {
 	script := `cd "$0"; export UV_NO_WRAP=1 NO_COLOR=1; `
 	for _, p := range in.local.withRole(packagelist.Editable) {
-		if p.Version != "" { // the build may have no .git to take the version from
+		if p.Version != "" { // setuptools-scm needs this, because the build may have no .git
 			script += "export SETUPTOOLS_SCM_PRETEND_VERSION_FOR_" + strings.ToUpper(strings.ReplaceAll(p.Name, "-", "_")) + "=" + p.Version + "; "
 		}
 	}

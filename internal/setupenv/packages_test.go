@@ -46,7 +46,7 @@ func TestLocalPackagesComeFirstAndArePartOfTheKey(t *testing.T) {
 		h.want(h.command(p, files, showPackages), "numpy=1 six=fork ", "not cached")
 		h.want(h.command(p, files, showPackages), "numpy=1 six=fork ", "")
 		h.want(h.command(p, withList("install numpy==2\n"+forkOfSix), showPackages), "numpy=2 six=fork ", "the local packages changed")
-		// A clone would keep the fork, and then the local version.
+		// Cloning the earlier environment would keep the fork of six, which is no longer listed.
 		h.want(h.command(p, withList("install numpy==1\n"), showPackages), "numpy=1 six=2 ", "the local packages changed")
 		h.want(h.command(p, submitted{"lib/a": ""}, showPackages), "numpy=2 six=2 ", "the local packages changed")
 	}
@@ -142,7 +142,7 @@ func TestATemporaryFailureIsNotCached(t *testing.T) {
 		h := newPythonHost(t)
 		p, files := Plan{Text: "pip install six"}, withList("install numpy==1\n")
 		h.want(h.command(p, files, showPackages, "FAKE_ERROR="+text), "six=2 ", "not installed")
-		h.want(h.command(p, files, showPackages, submitEnv+"=j-1"), "six=2 ", "not installed") // of the same array
+		h.want(h.command(p, files, showPackages, submitEnv+"=j-1"), "six=2 ", "not installed") // a job in the same array does not rebuild
 		h.want(h.command(p, files, showPackages), "numpy=1 six=2 ", "lacks some local packages")
 	}
 	h := newPythonHost(t)

@@ -165,7 +165,9 @@ func (j *job) why() (reason, advice string) {
 	switch last := all[at]; {
 	case last.Image != j.want.Image:
 		return "the image changed", ""
-	case last.Packages != j.want.Packages: // before Python, which a setup without commands selects only for them
+	// Check this before Python: a setup without commands selects a Python only if there are local
+	// packages, so adding or removing them also changes Python.
+	case last.Packages != j.want.Packages:
 		return "the local packages changed", ""
 	case last.Python != j.want.Python:
 		return "the host's Python changed", ""

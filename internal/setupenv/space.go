@@ -10,12 +10,13 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// spaceTailBytes is how much of the end of a failed build is searched for a full disk.
+// spaceTailBytes is how much of the end of a failed build's output is searched for disk space
+// errors.
 const spaceTailBytes = 8 << 10
 
-// explainNoSpace names the disks of a build that failed for lack of space, because installers rarely
-// do. Call it after removing the build: the job's log may have lost the installer's error to the
-// same full disk.
+// explainNoSpace tells the user which disk was full if a build failed for lack of space, because
+// installers rarely say so. Call it after removing the build, which frees space for the message.
+// The installer's own error may be missing from the job's log, which can be on the same disk.
 func (j *job) explainNoSpace(err error, output []byte) {
 	dir := filepath.Dir(j.Store)
 	switch nospace.In(string(output[max(len(output)-spaceTailBytes, 0):]) + "\n" + err.Error()) {

@@ -27,8 +27,8 @@ func (o Owner) CheckClear(ctx context.Context, s Stored, below string) error {
 	return err
 }
 
-// Clear deletes the clean relative path below in s, or everything in s if below is ".". The error
-// matches fs.ErrNotExist if there is no such path.
+// Clear deletes files in s. below is the clean relative path to delete, or "." for all contents of
+// s. The error matches fs.ErrNotExist if there is no such path.
 func (o Owner) Clear(ctx context.Context, s Stored, below string) error {
 	parent, err := o.openDeletable(ctx, s, below)
 	if err != nil {
@@ -43,8 +43,9 @@ func (o Owner) Clear(ctx context.Context, s Stored, below string) error {
 	return explain(parent.remove(ctx, name))
 }
 
-// Remove deletes the directory s, and what rc has recorded about a live volume. If it is
-// interrupted, another call continues. The error matches fs.ErrNotExist if nothing was left.
+// Remove deletes the directory s and, for a live volume, rc's records about it. If Remove is
+// interrupted, calling it again resumes the deletion. The error matches fs.ErrNotExist if there was
+// nothing left to delete.
 func (o Owner) Remove(ctx context.Context, s Stored) error {
 	if !s.isUsable() {
 		return o.removeDir(ctx, s)
@@ -64,7 +65,8 @@ func (o Owner) Remove(ctx context.Context, s Stored) error {
 // isUsable reports whether a job could mount s, or a move could restore or copy it.
 func (s Stored) isUsable() bool { return s.Kind == Live || s.Kind == Retired }
 
-// whileDeleting returns the directory to which Remove renames a usable one.
+// whileDeleting returns the hidden directory to which Remove renames a live or retired directory
+// before deleting it.
 func (s Stored) whileDeleting() Stored {
 	return Stored{Dir: path.Join(path.Dir(s.Dir), "."+path.Base(s.Volume)+deletingSuffix), Kind: Deleting, Volume: s.Volume}
 }
@@ -100,7 +102,8 @@ func (o Owner) removeDir(ctx context.Context, s Stored) error {
 		defer unlockSync()
 	}
 	if s.isUsable() {
-		// After the rename, nothing can use a half-deleted volume. A full disk may refuse it.
+		// Rename first, so that nothing can use a half-deleted volume. The rename can fail on a
+		// full disk, in which case the directory is deleted in place.
 		hidden := path.Base(s.whileDeleting().Dir)
 		if unix.Renameat(project.fd, name, project.fd, hidden) == nil {
 			name = hidden
@@ -119,8 +122,9 @@ func (o Owner) removeDir(ctx context.Context, s Stored) error {
 	return nil
 }
 
-// openDeletable opens the directory that contains the path below in s. It searches for mounts
-// first, so that a refusal normally leaves all files in place.
+// openDeletable opens the parent directory of below, which is a path relative to s. It first checks
+// that there are no mounts at or under that path, so that a refusal normally leaves all files in
+// place.
 func (o Owner) openDeletable(ctx context.Context, s Stored, below string) (_ dir, err error) {
 	defer func() { err = explain(err) }()
 	project, err := o.openProject(s, dir.enter)
@@ -147,7 +151,7 @@ func (o Owner) openDeletable(ctx context.Context, s Stored, below string) (_ dir
 	return parent, nil
 }
 
-// explain adds the next step to a refusal.
+// explain adds advice to an error about a mount or a link, and returns other errors unchanged.
 func explain(err error) error {
 	switch {
 	case errors.Is(err, errMount):
@@ -158,8 +162,8 @@ func explain(err error) error {
 	return err
 }
 
-// findMount returns errMount if name is or contains a mount point. It skips what it cannot read,
-// which remove checks when it gets there.
+// findMount returns errMount if name is or contains a mount point. It skips directories that it
+// cannot read; remove checks those for mounts when it reaches them.
 func (d dir) findMount(ctx context.Context, name string) error {
 	var stat unix.Statx_t
 	if unix.Statx(d.fd, name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &stat) == nil {
@@ -186,7 +190,8 @@ func (d dir) findMount(ctx context.Context, name string) error {
 	return nil
 }
 
-// lock excludes the copies that lock a directory while they fill it.
+// lock locks the subdirectory name. It fails if a copy is still filling that directory, because the
+// copy holds the same lock.
 func (d dir) lock(name string) (unlock func(), _ error) {
 	child, err := d.enter(name)
 	if err != nil {
@@ -201,7 +206,8 @@ func (d dir) lock(name string) (unlock func(), _ error) {
 	return lockFile(f)
 }
 
-// lockSync excludes TryLockSync for the volume with this name. It creates no lock file.
+// lockSync takes the lock that TryLockSync uses, so that the named volume cannot be synced while it
+// is deleted. If the lock file does not exist, lockSync succeeds without creating it.
 func (d dir) lockSync(name string) (unlock func(), _ error) {
 	side, err := d.enter(path.Base(SideDir(name)))
 	if err != nil {
@@ -215,7 +221,7 @@ func (d dir) lockSync(name string) (unlock func(), _ error) {
 	return lockFile(os.NewFile(uintptr(fd), syncLockName))
 }
 
-// lockFile takes ownership of f.
+// lockFile locks f exclusively without waiting. It takes ownership of f, which unlock closes.
 func lockFile(f *os.File) (unlock func(), _ error) {
 	// Other errors mean that the file system has no locks.
 	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
@@ -268,7 +274,8 @@ func (d dir) makeWritable() {
 	}
 }
 
-// forget deletes the owner's record, so that a later directory with the same path does not inherit it.
+// forget deletes the record that the owner added dir as a volume, so that a later directory with
+// the same path does not inherit the record.
 func (o Owner) forget(dir string) error {
 	file, err := o.recordFile(dir)
 	if err == nil {

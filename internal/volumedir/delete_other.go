@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// readFlags need no precautions, because only Linux hosts have volumes.
+// readFlags omits the protections of the Linux version, because only Linux hosts have volumes.
 const readFlags = os.O_RDONLY
 
 // CheckClear fails, because only Linux hosts have volumes.

@@ -42,8 +42,9 @@ func (d dir) failure(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: filepath.Join(d.path, name), Err: err}
 }
 
-// openParent opens Parent, which can be a symlink. It resolves links by their text, because the
-// kernel would follow those in /proc/self to directories that the agent has open for other users.
+// openParent opens Parent, which can be a symlink. It resolves symlinks itself, from their target
+// paths. The kernel would follow a link in /proc/self/fd straight to a directory that the agent has
+// open for another user.
 func (o Owner) openParent() (dir, error) {
 	name := Resolve(o.Home, Parent)
 	if _, err := os.Lstat(name); err != nil {
@@ -135,7 +136,9 @@ func sameMount(a, b int) (bool, error) {
 	return ids[0].Mnt_id == ids[1].Mnt_id, nil
 }
 
-// sameMountByRename relies on Linux comparing the mounts before it refuses to rename ".".
+// sameMountByRename reports whether two directories are on the same mount, without statx. Renaming
+// "." always fails, but Linux compares the mounts first: the error is EXDEV if they differ, and
+// EBUSY otherwise.
 func sameMountByRename(a, b int) (bool, error) {
 	err := unix.Renameat(a, ".", b, ".")
 	if errors.Is(err, unix.EBUSY) || errors.Is(err, unix.EXDEV) {

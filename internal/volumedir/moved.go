@@ -20,8 +20,9 @@ const MarkerName = "moved"
 // maxMarker is enough for the names of all hosts of a volume.
 const maxMarker = 64 << 10
 
-// Marker states that a volume has left this host. It counts only while the volume's directory does
-// not exist, so renaming that directory turns it on or off atomically.
+// Marker records that a volume has moved off this host. It applies only while the volume's
+// directory does not exist, so renaming that directory activates or deactivates the marker
+// atomically.
 type Marker struct {
 	To []string `json:"to" cbor:"1,keyasint"` // the new hosts
 	// Retired is the name of the old directory, which is next to the volume's. It may have been deleted.

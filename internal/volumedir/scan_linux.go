@@ -73,7 +73,8 @@ func (o Owner) List(userDir string, limit int) (found []Found, _ error) {
 // isAbsent reports whether an error means that there is no directory with a name.
 func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errLink) }
 
-// describe returns false unless a path, whose parent is d, is a Stored directory.
+// describe returns the Found entry for name, which is a path relative to the home directory. d must
+// be its parent. It returns false if name is not a Stored directory.
 func (d dir) describe(name string) (Found, bool, error) {
 	s, ok := ParseStored(name)
 	if !ok || !isText(name) || !isText(s.User()) {
@@ -95,8 +96,9 @@ func (d dir) describe(name string) (Found, bool, error) {
 	return f, true, nil
 }
 
-// isText reports whether a name is UTF-8 without control characters, like the directory of a job's
-// volume. A job can create any other name, which the agent protocol may be unable to carry.
+// isText reports whether name is valid UTF-8 without control characters, as is required of a
+// volume's directory. A job can create directories with other names, which the agent protocol may
+// be unable to transmit.
 func isText(name string) bool {
 	return utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }

@@ -64,8 +64,8 @@ func (s Stored) User() string {
 // Project returns the PROJECT element.
 func (s Stored) Project() string { return path.Base(path.Dir(s.Dir)) }
 
-// Overlaps reports whether a job whose volume has the directory mounted can see files of the Stored
-// directory dir. Paths are compared from USER on, because Parent can be a symlink.
+// Overlaps reports whether a job that mounts the host directory mounted can see files in dir, the
+// Dir of a Stored. Paths are compared from the USER element on, because Parent can be a symlink.
 func Overlaps(dir, mounted string) bool {
 	if !strings.HasPrefix(mounted, "/") {
 		mounted = "/" + mounted

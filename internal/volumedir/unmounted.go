@@ -5,11 +5,13 @@ import (
 	"os"
 )
 
-// UnmountedEnv holds the host's Unmounted in the environment of a copy.
+// UnmountedEnv is the environment variable in which the agent passes Unmounted to a file transfer.
 const UnmountedEnv = "RC_UNMOUNTED"
 
-// Unmounted lists the mount points on local disks that have no file system. The value is true if one
-// belongs there in any case, and false if files in the directory show that it is used without a mount.
+// Unmounted is the set of mount points on local disks at which nothing is currently mounted. The
+// value is true if a file system is always required there. If it is false, the file system counts
+// as missing only while the directory is empty, because files suggest that the directory is used
+// without a mount.
 type Unmounted map[string]bool
 
 // String returns the value for UnmountedEnv.

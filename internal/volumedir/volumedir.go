@@ -74,7 +74,8 @@ func (o Owner) Lookup(dir string) (*Record, error) {
 	return &record, nil
 }
 
-// readRecord reads a limited amount and never waits for a pipe, because the agent also reads records.
+// readRecord reads a record file. The agent also reads these files, which users control, so
+// readRecord limits the size and never blocks on a named pipe.
 func readRecord(file string) ([]byte, error) {
 	const maxRecord = 4096 // bytes
 	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {

@@ -41,7 +41,8 @@ func CheckoutID(dir string) (string, error) {
 }
 
 // FetchRecords returns the directories that can store the fetch records of the files below the
-// absolute path dir. There is one for each ID that belongs to dir itself, and it need not exist yet.
+// absolute path dir. It returns one directory for each checkout ID that is stored in dir or in its
+// git directory. The directories need not exist yet.
 //
 // The records decide which files a fetch may replace, so FetchRecords ignores symlinks, which a
 // repository can contain, and another user's ID, which could be in a shared parent such as /tmp.

@@ -278,7 +278,7 @@ func (w *walker) withholdCredentials(c *child, s scope) scope {
 }
 
 // credentialNotes returns warnings about excluded credentials, and about uploaded settings files
-// that may contain secrets. rcignore is how they refer to the file with the exceptions.
+// that may contain secrets. rcignore is the name by which the warnings refer to the .rcignore file.
 func (t *Tree) credentialNotes(rcignore string) (notes []string) {
 	if names := t.withheld[credential]; len(names) > 0 {
 		notes = append(notes, fmt.Sprintf("excluded credentials: %s; to send one, add the line !PATH to %s", nameList(names), rcignore))

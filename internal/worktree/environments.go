@@ -34,7 +34,8 @@ func EnvironmentOf(root, name string) string {
 	return ""
 }
 
-// environmentMark returns the entry that makes dir an environment to leave out, or "".
+// environmentMark returns the name of the entry, such as pyvenv.cfg, that identifies dir as a
+// Python environment to exclude. It returns "" if dir should not be excluded.
 func (w *walker) environmentMark(dir *child, s scope, entries []fs.DirEntry) string {
 	decidedByRule := dir.verdict != unmatched || s.fallback != unmatched
 	madeByJob := w.outputs[w.relative(dir.Path)]

@@ -26,7 +26,8 @@ const (
 // file or a checkout's ID, because another program may use the same directory name.
 func (w *walker) isRecord(c *child) bool {
 	if name := path.Base(c.Path); name != RecordDir {
-		return name == UnfetchedMark || name == packagelist.FileName // only AddPackages supplies the list
+		// A package list on disk is never uploaded, because only AddPackages may supply that file.
+		return name == UnfetchedMark || name == packagelist.FileName
 	}
 	for _, mark := range []string{RecordLock, CheckoutFile} {
 		if _, err := os.Lstat(filepath.Join(filepath.Dir(w.full(c.Path)), mark)); err == nil {
@@ -74,7 +75,7 @@ func (w *walker) mirrors(c *child) bool {
 	return isTopLevelDir && isEmpty(w.full(c.Path))
 }
 
-// isEmpty disregards files such as .DS_Store.
+// isEmpty reports whether a directory is empty, apart from desktop metadata such as .DS_Store.
 func isEmpty(name string) bool {
 	dir, err := openDir(name)
 	if err != nil {

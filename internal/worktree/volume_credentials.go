@@ -74,7 +74,7 @@ func TrackedLink(ctx context.Context, name string) string {
 	return ""
 }
 
-// inherited returns the strictest secrecy of the directories that names refer to, and their parents.
+// inherited returns the strictest secrecy level among the directories in names and their ancestors.
 func (p *places) inherited(names []string) (kind secrecy) {
 	for _, dir := range names {
 		for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
@@ -118,7 +118,7 @@ func Screen(ctx context.Context, project, dir string, entries []Entry) (*Screene
 	aliases := slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == full })
 
 	result := &Screened{}
-	scopes := map[string]scope{".": top} // lacks the withheld directories
+	scopes := map[string]scope{".": top} // has no entries for withheld directories
 	for _, e := range entries {
 		s, reachable := scopes[path.Dir(e.Path)]
 		if !reachable {
@@ -132,7 +132,8 @@ func Screen(ctx context.Context, project, dir string, entries []Entry) (*Screene
 			s.secrecy = max(s.secrecy, w.places.secrecyOf(filepath.Join(alias, name), isDir))
 		}
 		if c.verdict == removed && w.places.secrecyOf(t.full(name), isDir) != ordinary {
-			// Ignore rules do not apply to a volume, except that they can still hold back a secret.
+			// Ignore rules do not apply to a volume, except that they can still exclude a file that
+			// may contain secrets.
 			s.secrecy, s.requested, c.tracked = max(s.secrecy, credential), false, false
 		}
 		if e.Mode.Type() != fs.ModeSymlink {
@@ -155,8 +156,8 @@ func Screen(ctx context.Context, project, dir string, entries []Entry) (*Screene
 	return result, context.Cause(ctx)
 }
 
-// volumeScope returns the rules for the contents of the tree, which is a volume's directory, and
-// its path in the project. The path is "" for a directory outside the project.
+// volumeScope returns the rules that apply inside w.tree, which is a volume's directory. at is that
+// directory's path in the project, or "" if it is outside the project.
 func (w *walker) volumeScope(project string) (s scope, at string) {
 	if relative, err := filepath.Rel(project, w.tree.Dir); err == nil && filepath.IsLocal(relative) && relative != "." {
 		for name := range strings.SplitSeq(filepath.ToSlash(relative), "/") {

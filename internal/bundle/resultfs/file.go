@@ -45,8 +45,8 @@ type file struct {
 	queue *queue
 	// shared is set if queue belongs to Results.ReadAhead, and so outlives the file.
 	shared bool
-	// inSequence is set if the reader has not skipped the wanted file before this one, and so is
-	// likely to read the next one too.
+	// inSequence is set if the reader opened this file in the expected order, without skipping the
+	// previous one. The reader is then likely to read the next file too.
 	inSequence bool
 }
 
