@@ -13,7 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// other is the route of a request that matches no pattern, and the reason of a rejection without a code.
+// other is the route label for a request that matches no pattern, and the reason label for a
+// rejection without an error code.
 const other = "other"
 
 // Requests measures HTTP requests by route, which is their pattern in an http.ServeMux. No label
@@ -42,9 +43,9 @@ func (s *Set) Requests() *Requests {
 	return q
 }
 
-// Measure serves a request with next, and counts it when it ends. next must pass r itself to its
-// ServeMux, which sets the pattern. waits is then called to ask whether the client has determined the
-// duration, as in a long poll. Such a request has no latency.
+// Measure serves a request with next, and counts the request when it ends. next must pass r itself,
+// not a copy, to its ServeMux, which sets r.Pattern. Afterward, waits reports whether the client
+// chose the request's duration, as in a long poll. No latency is recorded for such a request.
 func (q *Requests) Measure(w http.ResponseWriter, r *http.Request, next http.Handler, waits func(*http.Request) bool) {
 	out := &response{ResponseWriter: w, began: time.Now()}
 	unwritten := http.StatusInternalServerError // if next panics
@@ -71,7 +72,7 @@ type response struct {
 	status     int // 0 until the response begins
 	latency    time.Duration
 	isDocument bool   // the body is JSON, a page or empty, and not a stream or a file
-	code       string // of a rejection
+	code       string // the error code, if the request was rejected
 }
 
 func (w *response) begin(status int) {
@@ -89,7 +90,8 @@ func (w *response) isRejection() bool {
 	return w.status == http.StatusServiceUnavailable || w.status == http.StatusTooManyRequests
 }
 
-// WriteHeader implements http.ResponseWriter. Another goroutine may use it to signal progress.
+// WriteHeader implements http.ResponseWriter. Another goroutine may call it with status 102 to
+// signal progress, which does not count as the start of the response.
 func (w *response) WriteHeader(status int) {
 	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
 		w.begin(status)
@@ -97,15 +99,15 @@ func (w *response) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// Write implements http.ResponseWriter. It takes the code of a rejection from the body, which also
-// works for a response that the leader has sent.
+// Write implements http.ResponseWriter. It reads a rejection's error code from the body, so that it
+// also finds the code in a response forwarded from the leader.
 func (w *response) Write(p []byte) (int, error) {
 	w.begin(http.StatusOK)
 	if w.isRejection() && w.code == "" {
 		var body struct {
 			Code string `json:"error"`
 		}
-		_ = json.Unmarshal(p, &body) // a page has no code
+		_ = json.Unmarshal(p, &body) // an HTML error page has no code
 		w.code = cmp.Or(body.Code, other)
 	}
 	return w.ResponseWriter.Write(p)

@@ -12,11 +12,12 @@
 //
 // An agent that cannot connect to the leader reaches it through a follower (through.go).
 //
-// Handshakes of agents and clients are paced, because thousands can arrive at once: only a few
-// compute at a time, and the types take turns (pace.go). Those between controllers never wait.
+// Thousands of agents and clients can connect at once, so only a few of their handshakes run at a
+// time, each in a slot, and the connection types take turns (pace.go). Handshakes between
+// controllers never wait.
 //
-// It must never wait for a slow peer in the accept loop or while it holds a slot for a handshake, or
-// let a channel without a reader block another one.
+// The package must never wait for a slow peer in the accept loop or while it holds a handshake
+// slot. A channel without a reader must never block another channel.
 //
 // Start with NewListener and Dialer.Dial, then preface.go.
 package mux

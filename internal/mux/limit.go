@@ -14,10 +14,10 @@ type Limits struct {
 	Unauthenticated int // connections without authentication; half of it for one address
 }
 
-// Limiter limits the connections of all listeners that use it. If a limit is reached, a new
-// connection replaces the oldest unauthenticated one of the address with the most of them, or the
-// one that has been idle for the longest time. The listeners also share its slots for handshakes. It
-// is safe for concurrent use.
+// Limiter limits the connections of all listeners that use it. At a limit, a new connection evicts
+// either the oldest unauthenticated connection from the address that has the most, or the
+// connection that has been idle longest. The listeners also share the Limiter's slots for
+// concurrent handshakes. It is safe for concurrent use.
 type Limiter struct {
 	limits Limits
 	pacer  *pacer

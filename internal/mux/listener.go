@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// handshakeTimeout limits the handshake. It is enough for four round trips on a slow link, and
-	// limits how long a silent peer occupies a place. The wait for a slot does not count.
+	// handshakeTimeout limits the handshake, and so how long a silent peer counts toward the
+	// connection limits. It is enough for four round trips on a slow link. Time spent waiting for a
+	// handshake slot (see pacer) does not count.
 	handshakeTimeout = 5 * time.Second
 
 	// maxPending is the default limit of handshakes in progress. It is enough if all agents

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// queueTimeout limits the wait of a handshake for its slot. It is longer than agents and rc wait, so
-// they decide when to give up.
+// queueTimeout limits how long a handshake waits for a slot. It exceeds the timeouts of agents and
+// rc, so that the peer decides when to give up.
 const queueTimeout = 10 * time.Second
 
 var (
@@ -22,19 +22,21 @@ var (
 	errHungUp       = fmt.Errorf("the peer has given up: %w", io.EOF)
 )
 
-// paced reports whether the handshakes of a type wait for a slot. Those between controllers do not,
-// except for FromFollower, of which there is one for each connection of an agent.
+// paced reports whether handshakes of type t must wait for a slot. Handshakes between controllers
+// do not, except for FromFollower, because a follower opens one such connection for each agent
+// connection that it relays.
 func (t Type) paced() bool { return !t.Controllers() || t == FromFollower }
 
-// pacer limits the handshakes that compute at the same time. Without it, thousands of them would
-// fill the run queue of the Go scheduler, and Raft's heartbeats would wait there for seconds.
+// pacer limits how many TLS handshakes use the CPU at once, by giving each a slot. Without it,
+// thousands of handshakes would fill the Go scheduler's run queue, and Raft heartbeats would wait
+// there for seconds.
 //
-// The types of connections take turns. Within a type, the newest handshake is first: peers give up
-// after about a second, so a long queue in the order of arrival would serve each of them too late.
-// It is safe for concurrent use.
+// Connection types take turns. Within a type, the newest handshake goes first: peers give up after
+// about a second, so a long first-in, first-out queue would serve every peer too late. A pacer is
+// safe for concurrent use.
 type pacer struct {
 	mu      sync.Mutex          // guards the next fields
-	free    int                 // slots; 0 while a handshake waits
+	free    int                 // unused slots; 0 while any handshake is waiting
 	waiting map[Type]*list.List // of chan struct{}, which is closed to pass on a slot; newest last
 	order   []Type              // the types with waiting handshakes, next first
 }
@@ -105,8 +107,9 @@ func (p *pacer) remove(kind Type, place *list.Element) {
 	}
 }
 
-// pacedConn is an accepted connection below TLS. It holds a slot from the ClientHello until it writes
-// the response. The key exchange and the signature happen in between, and nothing waits for the peer.
+// pacedConn is the accepted connection underneath a TLS connection. It holds a slot from receiving
+// the ClientHello until it writes the response. That period covers the expensive key exchange and
+// signature, and never includes waiting for the peer.
 type pacedConn struct {
 	*Limited
 	holdsSlot bool // changed only by the goroutine of the handshake
@@ -114,7 +117,8 @@ type pacedConn struct {
 
 type pacedConnKey struct{}
 
-// handshake runs the TLS handshake of conn, which is above c. Its configuration must call awaitSlot.
+// handshake runs the TLS handshake of conn, which wraps c. The TLS configuration of conn must call
+// awaitSlot.
 func (c *pacedConn) handshake(conn *tls.Conn) error {
 	defer c.releaseSlot()
 	return conn.HandshakeContext(context.WithValue(context.Background(), pacedConnKey{}, c))
@@ -132,7 +136,8 @@ func awaitSlot(hello *tls.ClientHelloInfo, kind Type) error {
 		err = errHungUp
 	}
 	if err != nil {
-		// Package tls would send an alert, which tells an agent that this controller has no watches.
+		// Close the connection before crypto/tls sends an alert. An agent would take the alert to
+		// mean that this controller is too old to support Watch connections.
 		_ = c.Close()
 		return err
 	}

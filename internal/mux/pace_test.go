@@ -128,7 +128,8 @@ func TestAStalledPeerHoldsNoSlot(t *testing.T) {
 	})
 }
 
-// After an alert, an agent would take the controller for an older one, and not watch it for a minute.
+// After a TLS alert, an agent would assume that the controller is too old for Watch connections,
+// and would not try again for a minute.
 func TestAHandshakeThatWaitsForTooLongEndsWithoutAnAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limiter := oneSlot()

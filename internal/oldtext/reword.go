@@ -5,8 +5,8 @@ import "strings"
 // override matches "by admin override (as NAME)" before the first quote. NAME can contain parentheses.
 var override = pattern(`^([^"]*?\bby )admin override(?: \(as ((?:[^()]|\([^()]*\))+)\))?`)
 
-// Reword returns stored text about the end of a job or service in the words that users see. It
-// leaves a quoted reason as it is.
+// Reword converts a stored message about why a job or service ended into the wording that users
+// see. It does not change a quoted reason within the message.
 func Reword(text string) string {
 	if m := override().FindStringSubmatch(text); m != nil {
 		who := "an administrator"
@@ -18,8 +18,8 @@ func Reword(text string) string {
 	return strings.Replace(text, "not started: write fence: ", "not started: the host cannot write to its data directory: ", 1)
 }
 
-// StartFailure returns why a job did not start, given the message about its end. diskFull is true
-// if the cause is a disk without free space. A quota is not such a cause.
+// StartFailure extracts why a job did not start from the job's final message. diskFull is true if
+// the cause is a full disk, but not if it is an exceeded quota.
 func StartFailure(message string) (cause string, diskFull bool) {
 	cause = strings.TrimPrefix(strings.TrimPrefix(Reword(message), "not started"), ": ")
 	return cause, strings.Contains(cause, "no space left on device")

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Header and HeaderUrgent mark an urgent request, as in RFC 9218. It only overtakes requests of the same
-// user, so anyone may send it.
+// Header and HeaderUrgent are the name and value of the HTTP header that marks an urgent request
+// (RFC 9218). An urgent request overtakes only requests of the same user, so anyone may send it.
 const (
 	Header       = "Priority"
 	HeaderUrgent = "u=0"
@@ -21,8 +21,9 @@ const (
 
 type urgentKey struct{}
 
-// Urgent returns a context whose requests do not queue behind the other reads of their user, and are
-// retried without growing pauses. So a user whose script floods the cluster can still stop its jobs.
+// Urgent returns a context whose requests skip ahead of the same user's other reads, and are
+// retried without exponential backoff. This lets a user whose script floods the cluster still stop
+// jobs.
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
 
 // IsUrgent reports whether ctx derives from the result of Urgent.
@@ -50,7 +51,8 @@ type timeout struct {
 }
 
 // WithTimeout returns a context that ends after length, with context.DeadlineExceeded as its cause.
-// The time starts again after each pause that is passed to Extend.
+// Extend restarts the timeout, so the context does not expire while controllers are merely
+// overloaded.
 func WithTimeout(ctx context.Context, length time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	t := &timeout{outer: timeoutOf(ctx), length: length, deadline: time.Now().Add(length)}
@@ -61,8 +63,9 @@ func WithTimeout(ctx context.Context, length time.Duration) (context.Context, co
 	}
 }
 
-// Extend reports that a controller has responded that it is overloaded, and that the next attempt
-// follows after pause. It can be called concurrently.
+// Extend restarts every WithTimeout timeout in ctx, counting from the end of pause. The client
+// calls it when a controller responds that it is overloaded and the next attempt follows after
+// pause. It is safe for concurrent use.
 func Extend(ctx context.Context, pause time.Duration) {
 	for t := timeoutOf(ctx); t != nil; t = t.outer {
 		t.mu.Lock()

@@ -6,8 +6,8 @@
 // Signal).
 //
 // Never report an event that also occurs in a failed attempt, such as a rejection, or a retry loop
-// would never time out. Waiting is the exception, because the client limits its retries after the
-// rejection that ends such a wait.
+// would never time out. The signals that Waiting sends are an exception: such a wait can end in a
+// rejection, but the client limits those retries separately.
 //
 // Start with Report.
 package progress

@@ -16,9 +16,11 @@ const (
 	option = "Rc-Progress"
 	// signalEvery is a quarter of the shortest time after which a client begins a second attempt.
 	signalEvery = 250 * time.Millisecond
-	// waitingEvery is well below the 350 ms after which a client asks other controllers about a silent one.
+	// waitingEvery is the interval between the signals that Waiting sends. It is well below the 350
+	// ms of silence after which a client asks other controllers about this one.
 	waitingEvery = 100 * time.Millisecond
-	// blockedAfter is far longer than a write to a socket whose buffer has space.
+	// blockedAfter is how long writing a signal may take before the client counts as not reading. A
+	// write to a socket with free buffer space is far quicker.
 	blockedAfter = 10 * time.Millisecond
 	// signalTimeout limits the write of a signal to a client that does not read.
 	signalTimeout = 10 * time.Second
@@ -79,9 +81,10 @@ func Signal(w http.ResponseWriter, r *http.Request) (ctx context.Context, stop f
 	return Observe(r.Context(), s.send), s.stop
 }
 
-// Waiting sends signals to a client that uses Ask, while its request waits for its turn. So the client
-// can tell a busy server from a stopped one. The wait must have a limit of its own. For stop, see Signal.
-// If the client does not accept a signal, stop calls blocked before it waits for that write.
+// Waiting sends progress signals while a request is queued, so that a client that uses Ask can tell
+// a busy server from a stopped one. The caller must limit the wait itself. For stop, see Signal. If
+// a signal is stuck because the client is not reading, stop calls blocked before it waits for that
+// write, so that the caller can release resources.
 func Waiting(w http.ResponseWriter, r *http.Request, blocked func()) (stop func()) {
 	if !wantsSignals(r) {
 		return func() {}
@@ -138,7 +141,7 @@ func (s *signaller) send() {
 
 func writeSignal(w http.ResponseWriter) {
 	control := http.NewResponseController(w)
-	_ = control.SetWriteDeadline(time.Now().Add(signalTimeout)) // an error repeats in the response
+	_ = control.SetWriteDeadline(time.Now().Add(signalTimeout)) // writing the response hits the same error
 	w.WriteHeader(http.StatusProcessing)
 	_ = control.SetWriteDeadline(time.Time{})
 }

@@ -1,5 +1,5 @@
-// Package socket reduces the processor time that a connection needs for its system calls. It never changes or delays
-// the data: a write returns when the kernel has all of it.
+// Package socket reduces the CPU time that a connection spends on system calls. It never changes or
+// delays data: a write returns once the kernel has accepted all of it.
 //
-// Start with TLS, which helps large messages.
+// Start with TLS, which reads and writes many TLS records with one system call.
 package socket

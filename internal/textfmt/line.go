@@ -13,12 +13,12 @@ func Hidden(r rune) bool {
 	return r != '\n' && r != '\t' && r != '\r' && unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp)
 }
 
-// Line returns the text of a user as one line for a person or an agent to read. Hidden characters are
-// escaped, such as \x1b or \u202e, and line breaks and tabs become spaces. Steps stay on the line.
-// A second call changes nothing.
+// Line makes user-supplied text safe to display on one line. It escapes hidden characters, such as
+// \x1b or \u202e, and turns line breaks and tabs into spaces. Steps (see Step) stay on the same
+// line. Line is idempotent.
 //
-// Use it where a text is shown, never where it is stored: JSON keeps the exact value, and the result
-// depends on the version of Unicode.
+// Use it where text is displayed, never where it is stored: JSON must keep the exact value, and the
+// result depends on the Unicode version.
 func Line(text string) string { return visible(text, "") }
 
 // Lines is Line for a text that may have several lines and tabs.

@@ -2,8 +2,8 @@ package textfmt
 
 import "strings"
 
-// Step precedes each next step at the end of a message. A step is a label and a command. Put the
-// recommended step first and a destructive one last:
+// Step is the marker before each suggested next step at the end of a message. A step consists of a
+// label and a command. Put the recommended step first and a destructive one last:
 //
 //	"job j-1 continues. " + Step + "Follow: rc logs -f j-1" + Step + "Stop: rc kill j-1"
 //
@@ -20,7 +20,8 @@ type Message string
 // MarshalText returns the message with its steps inline.
 func (m Message) MarshalText() ([]byte, error) { return []byte(StepsInline(string(m))), nil }
 
-// Steps joins steps, each preceded by Step. It skips empty ones, and accepts its own results.
+// Steps joins steps, putting Step before each. It skips empty arguments. An argument can itself be
+// a result of Steps.
 func Steps(steps ...string) string {
 	var b strings.Builder
 	for _, step := range steps {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A History has this many periods, of which the newest is incomplete.
+// A History counts requests in consecutive time periods, of which the newest is still in progress.
 const (
 	periods      = 6
 	periodLength = 10 * time.Second

@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// MaxUserBytes and maxBytes limit the memory that the requests of one user and of all users keep
-	// outside their slots. Above either limit, a user can have only one such request for each route.
-	// So a response of any size can be delivered, and slow readers cannot lock out other users.
+	// MaxUserBytes limits the memory that one user's requests hold while they have no slot, and
+	// maxBytes limits the total for all users. Above either limit, a user can have only one such
+	// request for each route. Allowing that one request means that a response of any size can be
+	// delivered, and that slow readers cannot lock out other users.
 	MaxUserBytes = 16 << 20
 	maxBytes     = 64 << 20
 
@@ -25,8 +26,8 @@ const (
 	// coreShare is the fraction (1/3) of the CPU cores for which a limiter has slots.
 	coreShare = 3
 
-	// halfLife is the time after which the use of a slot counts half. A user who stops a flood competes
-	// equally again after a few seconds.
+	// halfLife is how quickly a user's recorded time in slots decays. A user who stops flooding the
+	// controller regains equal priority after a few seconds.
 	halfLife = 2 * time.Second
 
 	// timeSlice is how long a request that calls Yield keeps its slot. Users do not notice a wait
@@ -90,8 +91,9 @@ func (u *usage) add(now time.Time, d time.Duration) {
 	u.seconds, u.updated = u.at(now)+d.Seconds(), now
 }
 
-// New returns a limiter. One user can have half of the slots, rounded up. A request is rejected if
-// it has waited for patience. Requests are counted in history, unless it is nil.
+// New returns a limiter with the given number of slots, of which one user can hold half, rounded
+// up. patience is how long a request can wait for its first slot before it is rejected. Requests
+// are counted in history, unless it is nil.
 func New(slots int, patience time.Duration, history *History) *Limiter {
 	return &Limiter{
 		slots: slots, userSlots: (slots + 1) / 2, patience: patience, history: history,
@@ -214,9 +216,9 @@ func (r *Request) Pause() {
 	}
 }
 
-// Yield is Wait for a long computation, which calls it between its steps. After a time slice, the
-// request gives up its slot and waits for its next turn. kept is the memory, in bytes, that the
-// request holds while it waits.
+// Yield is like Wait, but once the request has held its slot for a time slice, it gives up the slot
+// and waits for its next turn. A long computation calls it between steps. kept is the memory, in
+// bytes, that the request holds while it waits.
 func (r *Request) Yield(ctx context.Context, kept int64) error {
 	if r == nil || !r.running || time.Since(r.since) < timeSlice {
 		return r.Wait(ctx)
@@ -253,7 +255,8 @@ func (l *Limiter) enqueue(r *Request, kept int64) {
 	}
 	u, q := l.queueOf(r, now)
 	r.granted = make(chan struct{})
-	if r.kept > 0 { // the requests in the queue may be waiting for its memory
+	// A request that holds memory goes first, because the others may be waiting for that memory.
+	if r.kept > 0 {
 		r.place = q.waiting.PushFront(r)
 	} else {
 		r.place = q.waiting.PushBack(r)

@@ -138,7 +138,8 @@ func TestLongListsDelayAShortOneByTimeSlicesAndHaveBoundedMemory(t *testing.T) {
 					begun := time.Now()
 					const steps = 15 // longer than a time slice
 					ok := compute(ctx, l.Request("bob", "ps", ""), steps)
-					// Among many users, those who have waited for memory have used less time than bob.
+					// With many users, bob may wait one slice for each: users who were blocked by
+					// the memory limit have used less time than bob, so they go first.
 					if waited := time.Since(begun) - steps*listStep; !ok || waited > time.Duration(test.users+1)*slice {
 						t.Fatalf("the short list: served %t, after waiting for %v", ok, waited)
 					}
@@ -232,7 +233,7 @@ func TestAnAdmittedRequestContinuesDespiteTheLimits(t *testing.T) {
 		paused.Release(MaxUserBytes)
 		other := running(t, l, "bob", "state")
 		var next sync.WaitGroup
-		next.Go(func() { // it is in the queue first, and needs the memory
+		next.Go(func() { // queues first, but must wait for the memory that paused holds
 			if err := l.Request("ann", "devices", "").Wait(t.Context()); err != nil {
 				t.Errorf("the next request: %v", err)
 			}

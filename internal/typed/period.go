@@ -22,7 +22,8 @@ func Clock(text string, now time.Time) (at time.Time, ok bool) {
 	return at, ok
 }
 
-// clockOn returns a time of day, some days after the date of day. Days are not always 24 hours long.
+// clockOn parses text as a time of day, and returns that time on the date that is days after day.
+// It counts calendar days, because a day is not always 24 hours long.
 func clockOn(text string, day time.Time, days int) (time.Time, bool) {
 	c, ok := parseAny(clockLayouts, text, time.UTC)
 	if _, err := DurationNotTime(text); err == nil { // such as 2:00:00

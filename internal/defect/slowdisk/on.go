@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// poll is how soon a waiting sync notices that File is gone.
+// poll is how often a delayed sync checks whether File has been removed.
 const poll = 10 * time.Millisecond
 
 // Wait simulates a number of slow syncs, each with the delay that File in dir specifies. It returns
@@ -28,7 +28,9 @@ func Wait(dir string, syncs int) {
 		return // the file is still being written
 	}
 	end := time.Now().Add(time.Duration(syncs) * delay)
-	_, _ = file.Write(make([]byte, syncs)) // without the count, the fault reports that it missed
+	// These bytes count the delayed syncs. If the write fails, the fault injector reports that the
+	// fault had no effect.
+	_, _ = file.Write(make([]byte, syncs))
 	for time.Now().Before(end) {
 		if _, err := os.Stat(path); err != nil {
 			return

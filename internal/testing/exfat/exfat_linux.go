@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// Disk runs the test again in its own namespaces, and returns "". There, it returns a directory on
-// exFAT.
+// Disk returns a directory on an exFAT file system. To mount one, it reruns the test in a child
+// process with its own namespaces. Only the child receives the directory. In the parent, Disk
+// returns "" once the child has passed, and the test should then return.
 func Disk(t *testing.T) string {
 	const variable = "RC_TEST_EXFAT"
 	if dir := os.Getenv(variable); dir != "" {
