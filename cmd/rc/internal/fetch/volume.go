@@ -87,7 +87,8 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 		if err != nil || len(scope.requests) == 0 {
 			continue
 		}
-		// Files from a directory that the checkout no longer uses would replace newer local ones.
+		// Do not fetch automatically from a directory that the checkout no longer uses as this
+		// volume, because its files would replace newer local ones.
 		hasMoved, err := f.cluster.VolumeMoved(ctx, f.job, scope.Volume)
 		if err != nil {
 			failed = cmp.Or(failed, fmt.Errorf("volume %q is not fetched: %w", v.Path, err))
@@ -128,12 +129,14 @@ type volumeTransfer struct {
 	found  map[string]bool // the entries of selection.named that exist
 
 	listedAt time.Time         // when the listing began, on the local clock
-	inodes   map[string]uint64 // of the volume's directory, by host
+	inodes   map[string]uint64 // the inode number of the volume's directory, by host
 	complete bool              // every requested path was listed on every host
 
-	listed       listing
-	saved        downloads
-	namedWeights map[string]bool // the directories of the weights that were named by their own paths
+	listed listing
+	saved  downloads
+	// namedWeights contains the directories of the weights files that the user named directly,
+	// rather than through a directory.
+	namedWeights map[string]bool
 	neighbors    map[string]bool // the files that are fetched along with those weights
 
 	omitted        []*result // changed files that only a fetch by name downloads
@@ -191,8 +194,8 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	if err == nil && t.report.Missing+v.Unread > 0 {
 		t.report.Warnings = append(t.report.Warnings, t.notes...)
 		// Missing files are an error only if the user requested specific paths, because another job
-		// may be rotating its checkpoints.
-		// A widened listing also covers directories that nobody requested.
+		// may be rotating its checkpoints. Unreadable entries in a widened listing are not an error
+		// either, because that listing includes files that the user did not request.
 		if len(t.volume.named) > 0 && (t.report.Missing > 0 || !widened) {
 			err = &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: fmt.Sprintf("some files in volume %q could not be fetched", v.Path)}
 		}
@@ -211,7 +214,8 @@ func (t *volumeTransfer) open(ctx context.Context) (v *files.Volume, widened boo
 		}
 	}
 	v = files.OpenVolume(ctx, t.owner, t.volume.Volume, t.volume.requestsWith(dirs), o)
-	// Only the listing reveals weights with an unknown extension.
+	// Weights with an unknown extension are recognized by their size, which only the listing shows.
+	// If there are any, list again with their directories.
 	expected := len(dirs)
 	maps.Copy(dirs, t.volume.findNamedWeights(indexOf(v.Files)))
 	if len(dirs) > expected {

@@ -18,8 +18,9 @@ import (
 // A volume keeps no history, so a downloaded checkpoint is a backup: it may be all that is left
 // after a later job has diverged or crashed. This file identifies backups, and reports on them.
 
-// isBackup reports whether the local copy of a volume's file, at a project path, is replaced only
-// by name. That applies to large files, and to small weights that the user has named.
+// isBackup reports whether the local copy of a volume's file is a backup, which is replaced only
+// when the user fetches it by name. Large files are backups, and so are small weights that the user
+// has fetched by name. name is relative to the project.
 func (t *transfer) isBackup(name string, size int64) bool {
 	if !t.fromVolume {
 		return false
@@ -42,13 +43,14 @@ func (t *transfer) wasNamed(r *result, local string) bool {
 	return local != "" && !r.newlyNamed && t.ledger.get(t.to.absolute(local)).Source.Named
 }
 
-// isPrecious reports whether an observed local file goes to the trash when r replaces it.
+// isPrecious reports whether a local file must go to the trash, instead of being overwritten, when
+// r replaces it. The file must already be in t.input.Local.
 func (t *transfer) isPrecious(r *result, local string) bool {
 	return t.fromVolume && (t.wasNamed(r, local) || t.input.Local[local].Backup)
 }
 
-// trashBackup moves a precious file to the trash if a step is about to replace it. The files of
-// checkpoints have already left; see install.
+// trashBackup moves a file to the trash if a step is about to replace it and isPrecious is true.
+// Checkpoint files are not handled here, because install has already moved them away.
 func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	losesNothing := r.appended || step.Replaces == fetchplan.New || step.Replaces == fetchplan.Identical
 	if losesNothing || !t.isPrecious(r, step.To) || !t.to.exists(step.To) {
@@ -72,7 +74,8 @@ func (t *volumeTransfer) noteBackups() {
 			summary.Large++
 			summary.LargeBytes += r.Bytes
 		}
-		// New weights in a named directory may be shards, which are useless alone.
+		// Report new weights in a directory that was fetched by name as an outdated checkpoint, not
+		// as a separate download. They may be shards, which are useless alone.
 		joinsUnit := t.isHeld(r.name) && t.saved.units[t.holder(path.Dir(r.name))]
 		if r.earlier != "" || r.Bytes <= smallFile || joinsUnit {
 			summary.Outdated = append(summary.Outdated, r.name)
@@ -87,8 +90,9 @@ func (t *volumeTransfer) noteBackups() {
 	}
 }
 
-// markMentioned records that the user has been told about this version of a large file. It reports
-// whether that is news. A running job may still be writing the file, so nothing is recorded then.
+// markMentioned records that the user has been told about this version of a large file, and reports
+// whether this is the first time. It records nothing while the job is running, because the job may
+// still be writing the file.
 func (t *volumeTransfer) markMentioned(r *result) (isNew bool) {
 	key, version := "mentioned "+t.to.absolute(r.name), record{Stamps: versionOf(r.Bytes, r.Modified)}
 	isNew = t.ledger.get(key) != version
@@ -107,7 +111,8 @@ func (t *volumeTransfer) remoteNote(remote []*result) string {
 	}
 	newest := slices.MaxFunc(examples, func(a, b *result) int { return a.Modified.Compare(b.Modified) })
 	what := textfmt.Count(len(remote), "large file")
-	if !t.Repeats { // --watch prints each distinct line, and the size keeps changing
+	// Omit the size with --watch, which would print the line again whenever the size changes.
+	if !t.Repeats {
 		what += " (" + human.BytesText(sizeOf(remote)) + ")"
 	}
 	return fmt.Sprintf("left %s on %s: %s. "+textfmt.Step+"Download: rc fetch %s %s",
@@ -119,7 +124,8 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 	some := func(names []string) string { return andMore(t.report.shown(names[0]), len(names)) }
 	if len(t.replaced) > 0 {
 		bin := t.report.relative(t.report.Trash)
-		if t.Repeats { // --watch prints each distinct line
+		// Omit the bin's timestamp with --watch, which would print the line again for each new bin.
+		if t.Repeats {
 			bin = t.report.trashPath()
 		}
 		lines = append(lines, fmt.Sprintf("moved your previous %s to %s for seven days", some(t.replaced), files.Quoted(bin+"/")))
@@ -141,7 +147,8 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 		}
 	}
 	if len(replaceable) > 0 {
-		// A checkpoint is also outdated by new files, of which the user has no copy.
+		// Prefer an example that exists locally. The list also includes files that are new in the
+		// checkpoint.
 		example := replaceable[max(0, slices.IndexFunc(replaceable, t.to.exists))]
 		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc changes a downloaded checkpoint only when you name it. "+textfmt.Step+"Download: %s",
 			andMore(t.report.shown(example), len(replaceable)), t.updateCommand(replaceable)))
@@ -157,7 +164,8 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 	return lines
 }
 
-// namedLiveFiles returns the files that this fetch has named alone, and that follow the volume.
+// namedLiveFiles returns the files that this fetch names directly and that later fetches update
+// automatically; see source.Live.
 func (t *volumeTransfer) namedLiveFiles() (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(t.volume.named)) {
 		if t.ledger.get(t.to.absolute(name)).Source.Live {

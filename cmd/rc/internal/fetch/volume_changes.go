@@ -22,8 +22,9 @@ import (
 	"rcd/internal/worktree"
 )
 
-// Jobs never see the local directory of an output volume. This file tells the user's changes in it
-// from rc's downloads, so that a submission can warn of them once, and rc volume sync can upload them.
+// Jobs never see the local directory of an output volume. This file distinguishes the user's
+// changes in that directory from rc's downloads, so that a submission can warn about each change
+// once, and rc volume sync can upload it.
 
 // maxSyncPaths keeps a suggested command short.
 const maxSyncPaths = 8
@@ -62,10 +63,12 @@ func CheckOutputs(ctx context.Context, project, dir, volume string) localchanges
 	if wasDeleted && !c.ledger.wasClearedAfter(volume, ".", last.At) {
 		found.DeletedFiles, found.DeletedBytes = last.Volume.Files, last.Volume.Bytes
 	}
-	// A directory added with --dir can be the local one, into which rc then never fetches.
+	// A volume that was added with --dir may be this very directory. In that case rc has never
+	// fetched into it, and jobs already see the changes.
 	mayBeTheVolume := !volumedir.IsManaged(volume) && !wasFetched
 	if info, err := os.Lstat(c.dir); err == nil && info.IsDir() && !mayBeTheVolume {
-		searched := openOutputDir(dir, volume) // the search can outlive this call
+		// Give the search its own ledger, because the search can outlive this call.
+		searched := openOutputDir(dir, volume)
 		found.Summary, changed = localchanges.FindOutputs(ctx, project, c.dir, searched.isUnreportedChange)
 		found.Sync = c.syncPaths(changed)
 	}
@@ -84,8 +87,9 @@ func CheckOutputs(ctx context.Context, project, dir, volume string) localchanges
 // reportedKey returns the ledger key for the last reported change of an absolute path.
 func reportedKey(local string) string { return "reported " + local }
 
-// report identifies a change. It includes the last transfer, because restoring the same file after
-// another download is a new change.
+// report returns a ledger record that identifies a change, so that it is reported only once. The
+// hash includes the last transfer, because restoring the same file after another download is a new
+// change.
 func (c outputDir) report(e worktree.Entry) record {
 	last := c.ledger.get(c.absolute(e.Path))
 	change := fmt.Sprintln(c.volume, e.Size, e.Modified, e.Changed, e.Target, last.Stamps, last.Uploaded.Version)
@@ -116,8 +120,9 @@ func (r record) hasLocalVersion(size, modified int64) bool {
 	return len(stamps) > 3 && stamps[0]+" "+stamps[3] == version
 }
 
-// wasRestored reports whether weights with this ctime were put in place after their last transfer, as
-// by cp -a or mv. They can equal the last download, although a job has replaced it in the volume.
+// wasRestored reports whether weights whose ctime is changed were put in place after their last
+// transfer, for example by cp -a or mv. That counts as a change even if they equal the last
+// download, because a job may have replaced the volume's version since.
 func (r record) wasRestored(changed int64) bool {
 	transferred := r.Source.Changed
 	if r.Uploaded != (upload{}) {
@@ -158,7 +163,8 @@ func (t *volumeTransfer) forgetRemovedWeights(listed []files.File) {
 	}
 }
 
-// hasTransferredContents reports whether a small file was only touched, for example by cp -r.
+// hasTransferredContents reports whether a small file still has the contents of its last transfer,
+// although its time may have changed, for example through cp -r.
 func (c outputDir) hasTransferredContents(e worktree.Entry, last record) bool {
 	transferred := last.Contents
 	if last.Uploaded != (upload{}) {
@@ -182,7 +188,7 @@ func (c outputDir) isConflictCopy(name string) bool {
 	if last := c.ledger.get(c.absolute(name)); last != (record{}) {
 		return last.Source.Name != ""
 	}
-	// Without a record, the name must be an alternative for an existing file.
+	// Without a record, require a name such as loss.volume.png next to an existing loss.png.
 	dir, base := path.Split(name)
 	original := strings.Replace(base, "."+volumeMark, "", 1)
 	if original == base || fetchplan.Candidate(original, volumeMark, 1) != base {
@@ -192,9 +198,10 @@ func (c outputDir) isConflictCopy(name string) bool {
 	return err == nil
 }
 
-// syncPaths returns a few paths that cover the changes. A file that is part of a checkpoint stands for
-// its directory, because the volume may have another run's version of the other parts. The root holds
-// too much else, so weights there bring only their small files.
+// syncPaths returns at most maxSyncPaths arguments for rc volume sync that cover the changes. For a
+// file in a checkpoint, it returns the whole directory, because the volume's other files there may
+// come from another run. The volume's root contains too many unrelated files for that, so for
+// weights in the root it adds only companionsInRoot.
 func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 	isCheckpoint := map[string]bool{".": false}
 	for _, e := range changed {
@@ -227,7 +234,8 @@ func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 // companionsInRoot returns the transferred files in the root that belong with the weights there, such
 // as config.json.
 func (c outputDir) companionsInRoot() (names []string) {
-	entries, _ := os.ReadDir(c.dir) // an error only changes the advice
+	// An error only makes the suggested command less complete.
+	entries, _ := os.ReadDir(c.dir)
 	for _, e := range entries {
 		info, err := e.Info()
 		if err != nil || e.IsDir() || checkpoint.IsReport(e.Name()) || checkpoint.IsWeights(e.Name(), info.Size()) {
@@ -259,7 +267,8 @@ func outermost(paths []string) []string {
 
 // isCheckpoint reports whether a directory has weights, and another file that is not a report.
 func (c outputDir) isCheckpoint(dir string) bool {
-	entries, _ := os.ReadDir(c.absolute(dir)) // an error only changes the advice
+	// An error only makes the suggested command less complete.
+	entries, _ := os.ReadDir(c.absolute(dir))
 	parts, hasWeights := 0, false
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && !e.IsDir() && !checkpoint.IsReport(e.Name()) {
@@ -282,13 +291,15 @@ func ConflictCopies(dir string, tree filecopy.VolumeTree) (names []string) {
 	return names
 }
 
-// PrepareSync notes the files that rc volume sync will upload from dir, the absolute local directory
-// of an output volume. Call commit once the volume has them all. Except for reports, they are then
-// protected as if the user had fetched paths, which are relative to dir, by name.
+// PrepareSync notes the files that rc volume sync will upload from dir, the absolute local
+// directory of an output volume. paths are the arguments of the sync, relative to dir. Call commit
+// once the volume has all the files. Except for reports, they are then protected as if the user had
+// fetched those paths by name.
 func PrepareSync(ctx context.Context, dir string, paths []string, tree filecopy.VolumeTree) (commit func()) {
 	c := openOutputDir(dir, "")
 	uploads := map[string]upload{}
-	if root, err := os.OpenRoot(dir); err == nil { // an unrecorded file only counts as the user's own
+	// Ignore errors, because a file without a record is merely treated as the user's own.
+	if root, err := os.OpenRoot(dir); err == nil {
 		defer func() { _ = root.Close() }()
 		for name, e := range tree {
 			if e.Mode.IsDir() || ctx.Err() != nil {
@@ -311,7 +322,8 @@ func PrepareSync(ctx context.Context, dir string, paths []string, tree filecopy.
 					naming.Depth = max(naming.Depth, 1+strings.Count(below, "/"))
 				}
 			}
-			// Nothing of the last download stays, because the volume no longer has that version.
+			// Discard the details of the last download, because the volume no longer has that
+			// version.
 			c.ledger.put(local, record{Uploaded: u, Source: naming})
 			c.ledger.put(reportedKey(local), record{})
 		}
@@ -319,7 +331,8 @@ func PrepareSync(ctx context.Context, dir string, paths []string, tree filecopy.
 	}
 }
 
-// contents is what a volume held when a fetch left its local directory with files in it.
+// contents is the size of a volume at the last complete fetch. It is recorded only if the local
+// directory had files afterward, so that a submission can notice when the user empties it.
 type contents struct {
 	Dir   string `json:"dir"` // model.Volume.Dir
 	Files int    `json:"files"`
@@ -331,7 +344,8 @@ func contentsKey(local string) string { return "contents " + local }
 
 // isEmptied reports whether a local directory is missing, or has only placeholders.
 func isEmptied(local string) bool {
-	const enough = 20 // more placeholders than an emptied directory has
+	// A directory with this many entries is assumed to contain more than placeholders.
+	const enough = 20
 	dir, err := os.Open(local)
 	if err != nil {
 		return os.IsNotExist(err)

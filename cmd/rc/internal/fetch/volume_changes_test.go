@@ -42,7 +42,8 @@ func TestLocalChangesAreReportedOnce(t *testing.T) {
 			v := newOutputVolume(t)
 			v.set("1", "out/loss.csv", "out/final/config.json", "out/final/model.pt")
 			v.fetch()
-			cmd := exec.Command("sh", "-ec", "sleep 0.02; "+script) // the clock of file times is coarse
+			// Sleep first, because file timestamps have a coarse resolution.
+			cmd := exec.Command("sh", "-ec", "sleep 0.02; "+script)
 			cmd.Dir = filepath.Join(v.dir, "out")
 			must(t, cmd.Run())
 			if got := strings.Join(v.takeChanges().Sync, " "); got != want {

@@ -14,8 +14,10 @@ import (
 	"rcd/cmd/rc/internal/files"
 )
 
-// This file determines which files belong to a downloaded checkpoint. Such files are held: only a
-// fetch that names the checkpoint writes or deletes them. It changes nothing on disk.
+// This file determines which files belong to a downloaded checkpoint. Such files are called held:
+// only a fetch that names the checkpoint writes or deletes them. A unit is a directory that the
+// user has fetched by name, which is held and replaced as a whole. The code in this file changes
+// nothing on disk.
 
 // listing is an index of a volume's listed files.
 type listing struct {
@@ -43,7 +45,7 @@ type localCopy struct {
 	size int64
 }
 
-// unit returns the directory through which the user has named the file, or "".
+// unit returns the outermost directory above the file that the user has fetched by name, or "".
 func (c localCopy) unit() string {
 	if c.Source.Depth == 0 {
 		return ""
@@ -55,9 +57,11 @@ func (c localCopy) unit() string {
 	return dir
 }
 
-// isPart reports whether weights came with other files, rather than being a model of their own.
+// isPart reports whether a weights file is one part of a larger checkpoint, rather than a complete
+// model.
 func (c localCopy) isPart() bool {
-	// The name also identifies a shard that was named alone, or downloaded by rc 0.9.
+	// Source.Part is not set for a shard that was fetched alone or by rc 0.9, so check the file
+	// name too.
 	return c.Source.Part || checkpoint.ShardSet(c.name) != ""
 }
 
@@ -80,7 +84,8 @@ func (t *volumeTransfer) findDownloads() {
 	}
 	var walk func(dir string, covered bool)
 	walk = func(dir string, covered bool) {
-		entries, _ := os.ReadDir(t.to.absolute(dir)) // a fetch cannot replace unreadable files either
+		// Ignore errors, because a fetch cannot replace unreadable files either.
+		entries, _ := os.ReadDir(t.to.absolute(dir))
 		for _, e := range entries {
 			name := path.Join(dir, e.Name())
 			if !e.IsDir() {
@@ -117,8 +122,9 @@ func (t *volumeTransfer) findOrphanedUnits(parts []string) map[string]bool {
 
 func (t *volumeTransfer) isListed(c localCopy) bool { return t.listed.files[c.name].Path != "" }
 
-// addDownload adds a local file to t.saved if rc has transferred it, or if it is weights that the user
-// has put where the volume also has some. covered means that the listing would include the file.
+// addDownload adds a local file to t.saved if rc has transferred it. It also adds the user's own
+// weights if the volume has weights in the same directory. covered means that the listing would
+// include the file if the volume had it.
 func (t *volumeTransfer) addDownload(local string, covered bool) {
 	c := localCopy{record: t.ledger.get(t.to.absolute(local)), path: local, name: local}
 	if name, err := strconv.Unquote(c.Source.Name); err == nil {
@@ -140,7 +146,8 @@ func (t *volumeTransfer) addDownload(local string, covered bool) {
 	if covered && !listed {
 		t.saved.unlisted = append(t.saved.unlisted, c)
 	}
-	// Small weights usually follow the volume, but cannot once the volume's version is large.
+	// Small weights are usually updated automatically. That stops once the volume's version is
+	// large, so the local copy then counts as a downloaded checkpoint.
 	staysBehind := checkpoint.HasModelExtension(c.name) && remote.Bytes > smallFile
 	if isOwn || t.isBackup(local, c.size) || staysBehind {
 		dir := path.Dir(c.name)
@@ -151,8 +158,9 @@ func (t *volumeTransfer) addDownload(local string, covered bool) {
 	}
 }
 
-// holder returns the directory of the downloaded checkpoint that contains dir, or "". A unit does not
-// hold a subdirectory whose weights are only in the volume, such as a newer checkpoint-500.
+// holder returns the directory of the downloaded checkpoint that contains dir, or "". A
+// subdirectory whose weights exist only in the volume, such as a newer checkpoint-500, is a
+// separate checkpoint and does not belong to the unit above it.
 func (t *volumeTransfer) holder(dir string) (found string) {
 	if len(t.saved.weights[dir]) > 0 {
 		found = dir
@@ -168,7 +176,8 @@ func (t *volumeTransfer) holder(dir string) (found string) {
 	return found
 }
 
-// isIndependent reports whether a file follows the volume even beside downloaded weights.
+// isIndependent reports whether a file is updated automatically even if it is next to downloaded
+// weights.
 func (t *volumeTransfer) isIndependent(name string) bool {
 	return checkpoint.IsReport(name) || (t.ledger.get(t.to.absolute(name)).Source.Live && t.to.exists(name))
 }
@@ -199,7 +208,8 @@ func (t *volumeTransfer) isRequested(name string) bool {
 	return !t.hasNoSuccessor(path.Dir(name)) || t.isIndependent(name)
 }
 
-// findNamedWeights returns the directories of the weights that the user has named by their own paths.
+// findNamedWeights returns the directories of the weights files that the user has named directly,
+// rather than through a directory.
 func (s volumeScope) findNamedWeights(l listing) map[string]bool {
 	dirs := map[string]bool{}
 	for name := range s.named {
@@ -210,8 +220,9 @@ func (s volumeScope) findNamedWeights(l listing) map[string]bool {
 	return dirs
 }
 
-// addNeighbors adds the rest of each checkpoint whose weights the user has named to t.neighbors. It
-// returns the listing without the other files that were listed only to find them.
+// addNeighbors fills t.neighbors with the other files of each checkpoint whose weights the user has
+// named. Finding them required listing whole directories, so it returns the listing without the
+// files that are neither requested nor neighbors.
 func (t *volumeTransfer) addNeighbors(listed []files.File) []files.File {
 	parts := t.volume.parts()
 	return slices.DeleteFunc(slices.Clone(listed), func(f files.File) bool {
@@ -262,7 +273,8 @@ func (t *volumeTransfer) isSiblingShard(name string) bool {
 	return false
 }
 
-// groupOf returns the directory whose checkpoint files a fetch replaces together with a file.
+// groupOf returns the directory whose checkpoint files must be replaced together with a file: the
+// outermost named directory above the file, or else its parent.
 func (t *volumeTransfer) groupOf(name string) string {
 	return cmp.Or(t.volume.unitOf(name), path.Dir(name))
 }
@@ -276,7 +288,8 @@ func (t *volumeTransfer) findCheckpoints() map[string][]*result {
 		}
 		group := t.groupOf(r.name)
 		groups[group] = append(groups[group], r)
-		// A small model with an unknown extension is recognizable only by having been named.
+		// A small model with an unknown extension can be recognized only because the user once
+		// fetched it by name.
 		if checkpoint.IsWeights(r.name, r.Bytes) || t.isHeld(r.name) || t.wasNamed(r, r.earlier) {
 			checkpoints[group] = true
 		}
@@ -301,8 +314,9 @@ func (t *volumeTransfer) dropNewlyHeld() {
 	})
 }
 
-// findRemains returns the unedited files of old checkpoints that their replacements lack, such as
-// additional shards. written contains the directories and groups that are about to change.
+// findRemains returns the unedited files of old checkpoints that the new versions no longer
+// include, such as surplus shards. written contains the directories and groups (see groupOf) that
+// are about to change.
 func (t *volumeTransfer) findRemains(written map[string]bool) (remains []localCopy) {
 	leaving := map[string]bool{}
 	for _, c := range t.saved.unlisted {
@@ -324,7 +338,7 @@ func (t *volumeTransfer) findRemains(written map[string]bool) (remains []localCo
 		if !isListed || !written[t.groupOf(c.name)] || !t.isHeld(c.name) || t.isBackup(c.path, c.size) {
 			continue
 		}
-		// Old weights that stay may need the file.
+		// Keep the file if old weights remain in its directory, because they may need it.
 		if !slices.ContainsFunc(t.saved.weights[dir], stays) && t.isRemovable(c) {
 			remains = append(remains, c)
 		}
@@ -332,7 +346,8 @@ func (t *volumeTransfer) findRemains(written map[string]bool) (remains []localCo
 	return remains
 }
 
-// isRemovable reports whether an unlisted file is an unedited download that the volume has lost.
+// isRemovable reports whether a file that the listing lacks may be removed: it must be an unedited
+// download that the volume no longer has.
 func (t *volumeTransfer) isRemovable(c localCopy) bool {
 	if c.Original || c.At.After(t.listedAt) || fetchplan.IsGitignore(c.path) || t.hasOtherSpelling(c.name) {
 		return false

@@ -56,7 +56,8 @@ func (v *outputVolume) train(run string, names ...string) {
 	}
 }
 
-// paste runs the only command that a report suggests, which must have these paths.
+// paste checks that a report suggests exactly one rc fetch command, with the paths in want, and
+// runs that command.
 func (v *outputVolume) paste(r *Report, want string) *Report {
 	v.t.Helper()
 	_, command, _ := strings.Cut(textfmt.Line(strings.Join(r.Notes(), " ")), "rc fetch "+r.ID+" ")
@@ -317,7 +318,7 @@ func TestReplacingPartOfACheckpointWarnsOfAMixture(t *testing.T) {
 	for title, c := range map[string]struct {
 		files         []string
 		first, second string // the named paths
-		dropped       string // by the second run
+		dropped       string // a file that the second run deletes
 		want          string // the end of the warning, or "" for none
 	}{
 		"a subdirectory":              {pipeline, "out/m", "out/m/unet", "", " out/m"},
@@ -374,7 +375,7 @@ func TestAnIncompleteDownloadLeavesACheckpointUnchanged(t *testing.T) {
 	}
 }
 
-// interruptAt makes the installation call stop just after it has put a file in place.
+// interruptAt arranges for stop to be called just after a fetch has put the named file in place.
 func (v *outputVolume) interruptAt(name string, stop func(*volumeTransfer)) {
 	v.prepare = func(t *volumeTransfer) {
 		t.sourceOf = func(r *result) source {
@@ -405,9 +406,10 @@ func TestAFailedRenameRestoresTheCheckpoint(t *testing.T) {
 	v.wantIn("out/m", "config.json=2 loss.csv=2 model.pt=2 vae/model.pt=2")
 }
 
-// crashAt fetches out/m, and leaves what a crash just after the arrival of a file would leave.
+// crashAt fetches out/m, and simulates a crash just after the named file has been put in place.
 func (v *outputVolume) crashAt(name string) {
-	// Unlike a crash, a panic would run deferred calls. So save the state, and return to it.
+	// A panic would run deferred calls, unlike a crash. So take a snapshot of the files at that
+	// moment, and restore it after the fetch.
 	snapshot, cache := v.t.TempDir(), os.Getenv("XDG_CACHE_HOME")
 	copyTree := func(from, to string) { must(v.t, exec.Command("cp", "-a", from, to).Run()) }
 	v.interruptAt(name, func(*volumeTransfer) {
@@ -439,7 +441,7 @@ func TestAnOmittedCheckpointIsNoLocalChangeInACopiedProject(t *testing.T) {
 	v.train("1", "m/big.pt", "m/rng.pth")
 	v.fetch()
 	out := filepath.Join(v.dir, "out")
-	// Like cp -a, this changes only the ctime, whose clock is coarse.
+	// Like cp -a, the chmod changes only the ctime. Sleep first, because its resolution is coarse.
 	time.Sleep(20 * time.Millisecond)
 	must(t, os.Chmod(filepath.Join(out, "m/rng.pth"), 0o644))
 	OmitIncomplete(out, filecopy.VolumeTree{"m": {Mode: os.ModeDir}, "m/rng.pth": {Size: 1}})
@@ -449,7 +451,7 @@ func TestAnOmittedCheckpointIsNoLocalChangeInACopiedProject(t *testing.T) {
 }
 
 func TestAFileFromAJobsLastSecondIsFinal(t *testing.T) {
-	finished := time.Unix(100, 0) // as the API reports 100.9
+	finished := time.Unix(100, 0) // the API truncates a finish time of 100.9 to this
 	f := &transfer{Fetcher: &Fetcher{}, fromVolume: true, ended: true, finishedAt: lastFinish([]wire.Job{{FinishedAt: &finished}})}
 	for after, want := range map[time.Duration]bool{800 * time.Millisecond: true, 1100 * time.Millisecond: false} {
 		if got := f.isFinal(&result{File: files.File{Modified: finished.Add(after)}}); got != want {

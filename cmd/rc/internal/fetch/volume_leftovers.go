@@ -16,7 +16,7 @@ import (
 // This file finds the local copies of files that a volume no longer has. It reads no contents:
 // package fetchplan decides which of them go to the trash.
 
-// leftovers is the result of a search.
+// leftovers is the result of findLeftovers.
 type leftovers struct {
 	candidates []fetchplan.Leftover // in the order of fetchplan.Input.Leftovers
 	gone       []string             // all transferred files that the volume has lost, including backups
@@ -29,8 +29,9 @@ type leftoverSearch struct {
 	modes     map[string]fs.FileMode // of the listed paths
 	spellings map[string][]string    // the listed paths by fetchplan.Spelling; built on demand
 	local     *spellings             // set together with spellings
-	covered   map[string][]string    // the hosts that have listed a path with its contents
-	above     map[string]bool        // the parents of those paths
+	// covered maps each requested path to the hosts that have listed it recursively.
+	covered map[string][]string
+	above   map[string]bool // the parents of those paths
 }
 
 // findLeftovers compares the local directory with a listing. It finds nothing if the listing is
@@ -46,7 +47,8 @@ func (t *volumeTransfer) findLeftovers(listed []files.File) leftovers {
 	for host, request := range t.volume.requests {
 		for _, part := range slices.Concat(request.Scanned, request.Named) {
 			name := path.Join(t.volume.Path, string(part))
-			// Asking for a file that has disappeared must not remove the last copy.
+			// Skip a named path that the volume no longer has. Asking for a file must not remove
+			// its last copy.
 			if _, exists := s.modes[name]; !exists && name != t.volume.Path && t.volume.named[name] != nil {
 				continue
 			}
@@ -68,8 +70,8 @@ func (s *leftoverSearch) hostsCovering(name string) (hosts []string) {
 	return hosts
 }
 
-// walk searches a real directory, and reports whether it found a large file in a directory that the
-// volume has lost.
+// walk searches a local directory, which must not be a symlink. It reports whether the volume no
+// longer has the directory and the local copy contains a large file.
 func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 	isCovered := len(s.hostsCovering(dir)) > 0
 	if !isCovered && !s.above[dir] {
@@ -77,10 +79,10 @@ func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 	}
 	isGone := isCovered && dir != s.volume.Path && !s.modes[dir].IsDir()
 	entries, _ := os.ReadDir(s.to.absolute(dir)) // unreadable files stay
-	if isGone {                                  // removeDirectory takes care of these
+	if isGone {                                  // removeDirectory disposes of metadata files
 		entries = s.withoutMetadata(dir, entries)
 	}
-	// A .gitignore can go only after the files that it may ignore.
+	// Visit .gitignore last, because it can be removed only after the files that it may ignore.
 	if at := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() == gitignore }); at >= 0 {
 		entries = slices.Concat(entries[:at], entries[at+1:], entries[at:at+1])
 	}
@@ -98,7 +100,8 @@ func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 	case !isGone:
 		return false
 	case hasLarge:
-		// This is probably a checkpoint that the user downloaded, whose weights need the small files.
+		// This is probably a checkpoint that the user downloaded. Keep its small files too, because
+		// the weights need them.
 		s.candidates = s.candidates[:before]
 	case len(s.candidates) > before:
 		s.candidates = append(s.candidates, fetchplan.Leftover{Path: dir, Gone: true, Entries: len(entries)})
@@ -111,7 +114,7 @@ func isLarge(e fs.DirEntry) bool {
 	return err != nil || info.Size() > smallFile
 }
 
-// visit checks a local file or link.
+// visit adds a local file or symlink to s.gone and s.candidates, if it belongs there.
 func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
 	if s.hasFile(local) {
 		return
@@ -128,19 +131,23 @@ func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
 		return
 	}
 	if s.ledger.wasClearedAfter(s.volume.Dir, strings.TrimPrefix(l.Source, s.volume.Path+"/"), last.Source.Listed) {
-		if downloaded { // make that permanent, because the ledger's entries expire separately
+		// Forget the file's origin, so that it stays protected even if the record of the clearing
+		// is lost.
+		if downloaded {
 			last.Source = last.Source.naming()
 			s.ledger.put(s.to.absolute(local), last)
 		}
 		return
 	}
 	if l.Gone = !s.hasFile(l.Source); l.Gone {
-		if last.At.After(s.listedAt) || s.isOtherSpelling(local) { // a concurrent fetch has a newer listing
+		// Keep a file that a concurrent fetch downloaded after this listing began, or that is
+		// listed under another spelling.
+		if last.At.After(s.listedAt) || s.isOtherSpelling(local) {
 			return
 		}
 		s.gone = append(s.gone, local)
 	}
-	// The planner also rejects backups, but only after it has read them.
+	// The planner would keep backups too, but excluding them here avoids reading their contents.
 	isBackup := isLarge(e) || s.isHeld(l.Source) || (last.Source.Named && fetchplan.DatabaseOf(local) == "")
 	if downloaded && !last.Original && !isBackup {
 		s.candidates = append(s.candidates, l)
@@ -166,7 +173,8 @@ func (s *leftoverSearch) isOtherSpelling(local string) bool {
 	return slices.ContainsFunc(s.spellings[fetchplan.Spelling(local)], func(name string) bool { return s.local.areSame(local, name) })
 }
 
-// recheck applies what other fetches have recorded since the search, which can be long ago.
+// recheck updates the candidates with what other fetches have recorded since findLeftovers ran,
+// possibly before a long download. It drops the files that were fetched again in the meantime.
 func (t *volumeTransfer) recheck(candidates []fetchplan.Leftover) (valid []fetchplan.Leftover) {
 	clear(t.ledger.known)
 	for _, l := range candidates {

@@ -57,7 +57,7 @@ func TestFilesThatAVolumeHasLostGoToTheTrash(t *testing.T) {
 	v.wantIn(path.Join(r.Trash, "out"), "a=1 mine.volume=1 old/.gitignore=* old/deep/b=1 to-dir=1 to-file/c=1")
 	v.wantNote(r, "moved out/a and 5 more to .rc/trash/")
 
-	v.listed["out/a"] = returning // as after mv there and back
+	v.listed["out/a"] = returning // as if it had been renamed and renamed back
 	v.fetch()
 	v.wantText("out", "a", "1")
 }
@@ -92,7 +92,7 @@ func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 		return func(v *outputVolume) { must(v.t, KeepLocalCopies(v.volume.Dir, below)) }
 	}
 	for title, c := range map[string]struct {
-		before, after func(*outputVolume) // the first fetch
+		before, after func(*outputVolume) // run before and after the first fetch
 		trashed, note bool
 	}{
 		"untouched":                 {trashed: true},
@@ -232,7 +232,8 @@ func TestForcePutsAVolumesFilesInPlace(t *testing.T) {
 	for _, name := range []string{"edited", "mine", "dir", "file/x", "runs.db", "runs.db-wal", "unrelated", ".rcignore"} {
 		v.write("out/"+name, "own")
 	}
-	v.write("out/a/best.pt", largeText) // in the root, it would protect all the other files
+	// Use a subdirectory, because weights in the root would protect all the other files.
+	v.write("out/a/best.pt", largeText)
 	v.set("1", "out/mine", "out/dir/y", "out/file", "out/runs.db", "out/.rcignore", "out/a/best.pt")
 	v.fetch()
 	v.options = Options{Force: true}

@@ -16,16 +16,18 @@ import (
 )
 
 // A local directory often has a checkpoint's small files without its weights. This file records
-// which weights a volume has, so that rc volume add does not upload such a part as a checkpoint,
-// even after the volume is lost.
+// which weights a volume has, so that rc volume add can recognize an incomplete checkpoint and
+// avoid uploading it, even after the volume is lost.
 
-// weightsKey returns the ledger key for weights at a path in the volume whose local directory is
-// mountPoint. The path is escaped, so that all keys of a volume share one file.
+// weightsKey returns the ledger key for the weights at name, a path in the volume whose local
+// directory is mountPoint. Slashes in name are escaped, so that all of a volume's keys are stored
+// in one ledger file.
 func weightsKey(mountPoint, name string) string {
 	return "weights " + mountPoint + string(filepath.Separator) + url.PathEscape(name)
 }
 
-// namesBeside returns the saved records that share a file with a key, by name.
+// namesBeside returns all saved records in the ledger file that key belongs to, indexed by the last
+// element of their keys.
 func (l *ledger) namesBeside(key string) map[string]record {
 	dir, _ := filepath.Split(key)
 	all := map[string]record{}
@@ -48,8 +50,10 @@ func (l *ledger) listedWeights(mountPoint string) map[string]int64 {
 	return sizes
 }
 
-// rememberWeights records the weights in a listing. It forgets earlier ones only if the local files
-// that belonged to them are gone or have successors, because rc volume clear keeps those files.
+// rememberWeights records the weights in a listing. It forgets weights that the volume no longer
+// has only if their local directory is gone, or if the volume has other checkpoint files in that
+// directory. The rest must be remembered, because rc volume clear keeps the local small files that
+// belonged to them.
 func (t *volumeTransfer) rememberWeights(listed []files.File) {
 	mountPoint := t.to.absolute(t.volume.Path)
 	earlier := t.ledger.listedWeights(mountPoint)
@@ -82,12 +86,16 @@ func (t *volumeTransfer) rememberWeights(listed []files.File) {
 // Incomplete describes the checkpoints of which a local directory has only a part. Its paths are
 // sorted, and relative to that directory.
 type Incomplete struct {
-	Omitted []string // directories without their weights, from which only reports are uploaded
-	Missing []string // absent weights of the directories that have others, and are uploaded
+	// Omitted lists the directories that lack their weights. Only their reports are uploaded.
+	Omitted []string
+	// Missing lists the absent weights in directories that are uploaded anyway, because they
+	// contain other weights.
+	Missing []string
 }
 
-// OmitIncomplete removes the files of checkpoints without weights from tree, which is about to be
-// uploaded from the absolute path dir. A program would try to resume from them, and fail.
+// OmitIncomplete removes the files of checkpoints that lack their weights from tree, which is about
+// to be uploaded from the absolute path dir. Otherwise, a program would try to resume from such a
+// checkpoint, and fail.
 func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 	l := newLedger()
 	children := map[string][]string{}
@@ -121,7 +129,8 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 		for _, name := range children[parent] {
 			if e := tree[name]; !e.Mode.IsDir() && e.HostPath == "" && !checkpoint.IsReport(name) {
 				delete(tree, name)
-				// In a copy of the project, rc would otherwise suggest uploading the file after all.
+				// Copying a project changes every ctime. Record the current one, or the next
+				// submission would suggest uploading the omitted file.
 				l.refreshChangeTime(filepath.Join(dir, name))
 			}
 		}
@@ -129,7 +138,8 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 	l.save()
 	slices.Sort(found.Omitted)
 	slices.Sort(found.Missing)
-	// Programs take even an empty checkpoint-500 for the latest checkpoint.
+	// Also omit directories that are now empty, because programs mistake even an empty
+	// checkpoint-500 for the latest checkpoint.
 	remains := func(name string) bool {
 		_, inTree := tree[name]
 		return inTree
@@ -142,8 +152,8 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 	return found
 }
 
-// expectedWeights is listedWeights, but falls back on the large files that rc 0.9 has mentioned for
-// the given directories of the volume.
+// expectedWeights returns listedWeights. rc 0.9 did not record those, so if there are none, it
+// returns the large files in dirs that fetches have told the user about; see markMentioned.
 func (l *ledger) expectedWeights(mountPoint string, dirs []string) map[string]int64 {
 	sizes := l.listedWeights(mountPoint)
 	if len(sizes) > 0 {

@@ -12,7 +12,8 @@ import (
 	"rcd/filecopy"
 )
 
-// wantUpload requires what a new volume would get from out, and what the user would be told.
+// wantUpload checks which files in out would be uploaded to a new volume, and which checkpoints
+// would be reported as incomplete.
 func (v *outputVolume) wantUpload(uploaded, incomplete string) {
 	v.t.Helper()
 	dir := filepath.Join(v.dir, "out")

@@ -11,13 +11,15 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// Names do not always reveal where a checkpoint ends: best.pt and last.pt can share a config.json,
-// and a directory can contain one model or many. This file warns if a fetch by name has replaced
-// files that other downloads may depend on.
+// File names do not always show which files form a checkpoint: best.pt and last.pt can share a
+// config.json, and a directory can contain one model or many. This file warns if a fetch by name
+// has replaced files that other downloads may depend on.
 
-// warnOfMixtures runs after the installation, while t.saved still describes the earlier downloads.
+// warnOfMixtures warns about local checkpoints that may now mix files from two runs. Call it after
+// install, while t.saved still describes the earlier downloads.
 func (t *volumeTransfer) warnOfMixtures() {
-	// The keys are the directories in which checkpoint files were replaced.
+	// hasNewSettings has a key for each directory in which checkpoint files were replaced. The
+	// value is true if any of those files is not weights, such as config.json.
 	hasNewSettings := map[string]bool{}
 	units := map[string]bool{}
 	for _, name := range t.replaced {
@@ -66,7 +68,7 @@ func (t *volumeTransfer) warnOfMixtures() {
 // has not compared with the volume.
 func (t *volumeTransfer) isPartlyListed(unit string) bool {
 	hasWeights, hasUnlisted := t.saved.units[unit], false
-	// Unreadable files only cost the warning.
+	// Ignore errors, which at worst suppress the warning.
 	_ = fs.WalkDir(t.to.root.FS(), unit, func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || checkpoint.IsReport(name) {
 			return nil

@@ -20,14 +20,16 @@ import (
 	"rcd/cmd/rc/internal/realpath"
 )
 
-// This file replaces checkpoints completely or not at all. Every old file leaves before the first
-// new one arrives, so no moment shows a mixture. A journal lists the renames beforehand, so that
-// this fetch can undo them after an error, and the next one after a crash.
+// This file replaces a checkpoint either completely or not at all. All old files are moved away
+// before the first new one is put in place, so the directory never contains a mixture. The renames
+// are first written to a journal, so that this fetch can undo them after an error, and the next
+// fetch can undo them after a crash.
 
 const (
 	// installStage contains the journal. Its lock makes fetches take turns at changing local files.
 	installStage = "volume-install"
-	// journalFile is in a subdirectory, because stage.close ignores the files at the top.
+	// journalFile is in a subdirectory, because stage.close disregards top-level files when it
+	// decides whether to keep a stage.
 	journalFile = "." + installStage + partSuffix + "/journal/renames"
 	// discardDir receives the replaced files that do not go to the trash.
 	discardDir = "." + installStage + partSuffix + "/old"
@@ -122,8 +124,9 @@ func (t *volumeTransfer) isLacking(r *result) bool {
 	return staged.ModTime().Sub(r.Modified).Abs() >= precision
 }
 
-// planAroundOwnWeights returns the plan. Where the user's own weights stay in place of named ones,
-// the files beside them stay too, and the volume's versions are saved under alternative names.
+// planAroundOwnWeights returns the plan for the volume. If the user's own weights prevent requested
+// weights from being put in place, the plan also keeps the local files next to them, so that the
+// user's checkpoint stays intact. It saves the volume's versions under alternative names.
 func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
 	plan, dirs := t.makePlan(), map[string]bool{}
 	for _, step := range plan.Steps {
@@ -136,7 +139,8 @@ func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
 	}
 	for _, r := range t.results {
 		if dirs[path.Dir(r.name)] && !t.isIndependent(r.name) {
-			delete(t.input.Fetched, r.name) // the planner then takes the file for the user's own
+			// Without these entries, the planner treats the file as the user's own.
+			delete(t.input.Fetched, r.name)
 			t.input.Sent[r.name] = false
 		}
 	}
@@ -147,12 +151,13 @@ func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
 // replacement is the part of a plan that changes checkpoints.
 type replacement struct {
 	steps   []fetchplan.Step // the writes
-	old     []rename         // the files that leave first
+	old     []rename         // the old files to move away before the writes
 	trashed []string         // the paths of the old files that go to the trash
 	remains []string         // the paths of the old files that nothing replaces
 }
 
-// install applies a plan. It requires lockInstall.
+// install applies a plan, and replaces checkpoints completely or not at all. The caller must hold
+// the lock from lockInstall.
 func (t *volumeTransfer) install(plan fetchplan.Plan) error {
 	change, err := t.planReplacement(plan)
 	if err != nil {
@@ -188,8 +193,8 @@ func (t *volumeTransfer) install(plan fetchplan.Plan) error {
 	return t.to.root.Remove(journalFile)
 }
 
-// planReplacement finds the writes of a plan that belong to checkpoints, and the files that must
-// leave before them. It creates the bin if necessary.
+// planReplacement finds the writes in a plan that belong to checkpoints, and the old files that
+// must be moved away first. It creates the trash bin if one is needed.
 func (t *volumeTransfer) planReplacement(plan fetchplan.Plan) (change replacement, err error) {
 	writes := map[*result]fetchplan.Step{}
 	for _, step := range plan.Steps {
@@ -246,7 +251,8 @@ func (t *volumeTransfer) writeJournal(journal []rename) error {
 		return err
 	}
 	if err = errors.Join(json.NewEncoder(f).Encode(journal), f.Sync(), f.Close()); err != nil {
-		_ = t.to.root.Remove(journalFile) // otherwise, the next fetch removes it
+		// If this fails, the next fetch removes the file.
+		_ = t.to.root.Remove(journalFile)
 	}
 	return err
 }
@@ -295,7 +301,7 @@ func (t *volumeTransfer) undoRenames() error {
 	}
 	var journal []rename
 	if json.Unmarshal(data, &journal) != nil {
-		journal = nil // it was never completed, so nothing has moved
+		journal = nil // it was not fully written, so no rename has begun
 	}
 	clear(t.to.dirs)
 	for _, m := range slices.Backward(journal) {
@@ -335,7 +341,8 @@ func (l *ledger) refreshChangeTime(local string) {
 }
 
 // mayRestore reports whether a path in the journal is in a stage, or is a file that rc has
-// transferred. A cloned repository can contain a journal, which must not be able to write elsewhere.
+// transferred. The journal is untrusted, because a cloned repository can contain one, so it must
+// not be able to direct writes anywhere else.
 func (t *volumeTransfer) mayRestore(name string) bool {
 	top, _, _ := strings.Cut(name, "/")
 	isStaged := top == "."+volumeMark+partSuffix || top == "."+largeStage+partSuffix

@@ -60,14 +60,15 @@ func (f *Fetcher) selection() (s selection, err error) {
 	return s, nil
 }
 
-// copyDestination returns a destination at which rc cp would not overwrite anything when it copies
-// name: the user's directory if possible, and otherwise a new one.
+// copyDestination returns a destination to suggest for copying name with rc cp, such that nothing
+// is overwritten: "." if possible, and otherwise a new directory.
 func (f *Fetcher) copyDestination(name string) string {
 	exists := func(name string) bool {
 		_, err := os.Lstat(filepath.Join(f.Here, name))
 		return err == nil
 	}
-	// A pattern can match any name, and rc cp copies the contents of the job's working directory.
+	// The names that the copy creates are unknown in two cases: for a pattern, and for the job's
+	// working directory, whose contents rc cp copies.
 	isPattern, isContents := strings.ContainsAny(name, "*?[{"), files.Covers([]string{name}, path.Clean(f.job.Cwd))
 	if !isPattern && !isContents && !exists(path.Base(name)) {
 		return "."
@@ -225,8 +226,8 @@ func (s volumeScope) parts() map[string]bool {
 	return parts
 }
 
-// requestsWith returns a copy of the requests in which each named file in dirs, which are local
-// paths, also requests its directory.
+// requestsWith returns a copy of the requests that also lists the whole directory of each named
+// file, if that directory is in dirs. The keys of dirs are local paths.
 func (s volumeScope) requestsWith(dirs map[string]bool) map[string]*files.VolumeRequest {
 	requests := map[string]*files.VolumeRequest{}
 	for host, request := range s.requests {

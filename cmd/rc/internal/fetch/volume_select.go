@@ -20,7 +20,8 @@ type fileState struct {
 	protected  bool // the local copy is a backup, or the path belongs to a downloaded checkpoint
 	growingLog bool // see mayBeGrowingLog
 	// changedLocally is set if only the user has changed the file since the last transfer, judging
-	// by size and time. mayDifferUnseen is set if that is not enough to judge by.
+	// by size and time. mayDifferUnseen is set if the volume's version may nevertheless have
+	// changed, because its size and time cannot be trusted.
 	changedLocally, mayDifferUnseen bool
 }
 
@@ -28,11 +29,11 @@ type fileState struct {
 type verdict string
 
 const (
-	skip     verdict = "skip"     // it counts as unchanged
-	trust    verdict = "trust"    // the same, although only a download could confirm that
-	omit     verdict = "omit"     // it stays on the host, and the user is told
+	skip     verdict = "skip"     // count it as unchanged
+	trust    verdict = "trust"    // count it as unchanged, although only a download could prove it
+	omit     verdict = "omit"     // leave it on the host, and tell the user
 	follow   verdict = "follow"   // download it, but use it only if it extends the local copy
-	download verdict = "download" // the planner then protects local edits
+	download verdict = "download" // download it; the planner protects local edits
 )
 
 func decide(f fileState) verdict {
@@ -54,7 +55,7 @@ func decide(f fileState) verdict {
 	return download
 }
 
-// stateOf describes a result that has been located.
+// stateOf returns the fileState of a result. state is what locate has returned for it.
 func (t *volumeTransfer) stateOf(r *result, state fetchplan.State) fileState {
 	changedLocally := t.changedOnlyLocally(r)
 	return fileState{
@@ -69,7 +70,7 @@ func (t *volumeTransfer) stateOf(r *result, state fetchplan.State) fileState {
 	}
 }
 
-// selectChanged sets the results to the files that need a download, and their directories.
+// selectChanged sets t.results to the files that need a download, and their directories.
 func (t *volumeTransfer) selectChanged(listed []files.File) {
 	needed, databases := map[string]bool{}, map[string]bool{}
 	for _, f := range listed {
@@ -116,8 +117,9 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 	slices.Reverse(t.unverified)
 }
 
-// isPartOfDatabase reports whether a result, whose local copy is at, is a journal or has one on
-// either side. databases contains the names for which the volume has a journal.
+// isPartOfDatabase reports whether a result is a SQLite journal, or a database that has a journal
+// in the volume or locally. at is the path of its local copy, and databases contains the names for
+// which the volume has a journal.
 func (t *volumeTransfer) isPartOfDatabase(r *result, at string, databases map[string]bool) bool {
 	wasFetched := func(journal string) bool { return t.ledger.get(t.to.absolute(journal)).Contents != "" }
 	return databases[r.name] || fetchplan.DatabaseOf(r.name) != "" || slices.ContainsFunc(fetchplan.Journals(at), wasFetched)
@@ -134,7 +136,9 @@ func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
 	return (edited || automatic) && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
 }
 
-// dropKnownVersions discards the downloads that have confirmed changedOnlyLocally.
+// dropKnownVersions discards the downloads whose contents equal the version that rc last
+// transferred, if the user has since changed the local copy. The download has confirmed that the
+// change is only local; see changedOnlyLocally.
 func (t *volumeTransfer) dropKnownVersions() {
 	t.results = slices.DeleteFunc(t.results, func(r *result) bool {
 		last := t.ledger.get(t.to.absolute(r.name))

@@ -12,7 +12,7 @@ import (
 )
 
 // This file records which volume each local copy came from, because a fetch may move a copy to the
-// trash only if that same volume has lost the file.
+// trash only if the file was deleted from that same volume.
 
 // source is the origin of a local copy of a volume's file.
 type source struct {
@@ -20,7 +20,8 @@ type source struct {
 	Dir   string `json:"dir,omitempty"`
 	Host  string `json:"host,omitempty"`
 	Inode uint64 `json:"inode,omitempty"`
-	// Moves is how often the volume had moved. Each move gives it a new directory with the same files.
+	// Moves is how often the volume had moved before the download. A move changes Host and Inode,
+	// but keeps the files.
 	Moves int `json:"moves,omitempty"`
 	// Name is the quoted project path of the volume's file, if the copy has an alternative name.
 	Name   string    `json:"name,omitempty"`
@@ -28,15 +29,17 @@ type source struct {
 	// Changed is the ctime of the local copy; see changeTimeOfWeights.
 	Changed int64 `json:"changed,omitempty"`
 
-	// Named is set if the user has fetched this version, or its beginning, by name.
+	// Named is set if the user has fetched this version by name, or an earlier version that has
+	// only been appended to since.
 	Named bool `json:"named,omitempty"`
-	// Part is set if the user last named the file through its directory or the weights beside it.
+	// Part is set if the user's last request included the file indirectly, by naming its directory
+	// or the weights next to it.
 	Part bool `json:"part,omitempty"`
-	// Depth locates the outermost directory through which the user has named the file: 1 is its
-	// parent. It is 0 if there is none; see volumeScope.unitOf.
+	// Depth is the number of levels from the file up to the outermost directory that the user has
+	// fetched by name: 1 is the file's parent, and 0 means none. See volumeScope.unitOf.
 	Depth int `json:"depth,omitempty"`
-	// Live is set if the user has named this small file of a checkpoint alone, so that it follows
-	// the volume.
+	// Live is set if the user has fetched this small checkpoint file by name without its weights.
+	// Later fetches then update it automatically, unlike the rest of the checkpoint.
 	Live bool `json:"live,omitempty"`
 	// Reported is set once the user has been told that the volume no longer has the file.
 	Reported bool `json:"reported,omitempty"`
@@ -46,7 +49,7 @@ type source struct {
 	Rewritten bool `json:"rewritten,omitempty"`
 }
 
-// naming returns only the fields that describe how the user has named the file.
+// naming returns a copy of s with only the fields that record how the user has requested the file.
 func (s source) naming() source {
 	return source{Named: s.Named, Part: s.Part, Depth: s.Depth, Live: s.Live}
 }
@@ -74,7 +77,7 @@ func (t *volumeTransfer) newSource(r *result) source {
 	return s
 }
 
-// withNaming adds to s how this fetch names a result.
+// withNaming returns s with its naming fields updated for the way in which this fetch requests r.
 func (t *volumeTransfer) withNaming(s source, r *result) source {
 	isWeights := checkpoint.IsWeights(r.name, r.Bytes)
 	s.Live = s.Live && !isWeights
@@ -125,7 +128,8 @@ func (t *volumeTransfer) isListedOn(host string, s source) bool {
 	return t.inodes[host] == s.Inode && (host == s.Host || mayBeShared)
 }
 
-// wasClearedAfter reports whether KeepLocalCopies has covered a path in a volume since a given time.
+// wasClearedAfter reports whether KeepLocalCopies has been called for a path in a volume, or for
+// one of its parents, at or after a given time.
 func (l *ledger) wasClearedAfter(dir, below string, since time.Time) bool {
 	for ; ; below = path.Dir(below) {
 		if at := l.get(clearedKey(dir, below)).At; !at.IsZero() && !at.Before(since) {
@@ -137,7 +141,8 @@ func (l *ledger) wasClearedAfter(dir, below string, since time.Time) bool {
 	}
 }
 
-// clearedKind begins the ledger keys whose paths are on a host.
+// clearedKind is the prefix of the keys from clearedKey. Unlike other ledger keys, they contain a
+// path on a host, not a local path.
 const clearedKind = "cleared"
 
 // clearedKey returns the ledger key for the last time that the user cleared a path in a volume.

@@ -31,7 +31,7 @@ type outputVolume struct {
 
 	job        *wire.Job // if set, every fetch is from this job
 	running    bool
-	downloaded []string // by the last fetch
+	downloaded []string // the files that the last fetch downloaded
 	meanwhile  func()   // if set, runs during the download
 
 	volume     model.Volume
@@ -39,7 +39,7 @@ type outputVolume struct {
 	inode      uint64
 	options    Options
 	incomplete bool   // part of the volume cannot be listed
-	failure    error  // of the download
+	failure    error  // the error that the download returns
 	lost       string // if set, the only file that does not arrive
 
 	afterListing func()                // may be nil
