@@ -12,8 +12,8 @@ import (
 	"unicode"
 )
 
-// SmallFile is the maximum size of a small file in bytes. It admits plots, logs and metrics, but
-// few models.
+// SmallFile is the maximum size of a small file in bytes. Plots, logs and metrics usually fit
+// within this limit, and most models do not.
 const SmallFile = 10 << 20
 
 var modelExtensions = []string{
@@ -21,8 +21,9 @@ var modelExtensions = []string{
 	".pt", ".pth", ".safetensors",
 }
 
-// Keep the lists of reports short. A report that they miss only becomes outdated, whereas a false
-// match damages a checkpoint.
+// Keep these lists short, because the two kinds of mistake differ in cost. An unrecognized report
+// is treated as part of a checkpoint, so its local copy only becomes outdated. A checkpoint file
+// that is mistaken for a report is updated without its weights, which damages the checkpoint.
 var (
 	reportExtensions = []string{
 		".csv", ".tsv", ".jsonl", ".log", ".out", ".err", ".db", ".sqlite", ".sqlite3",
@@ -31,7 +32,8 @@ var (
 	// reportWords identify a report only among the files with textExtensions.
 	reportWords    = []string{"eval", "history", "log", "loss", "metric", "result", "score", "summary"}
 	textExtensions = []string{"", ".json", ".txt"}
-	// modelWords identify files such as vocab.tsv and eval_config.json, which a model needs.
+	// modelWords identify files that a model needs although they look like reports, such as
+	// vocab.tsv and eval_config.json.
 	modelWords = []string{"config", "label", "tokenizer", "vocab"}
 )
 
@@ -63,7 +65,8 @@ func ShardSet(name string) string {
 // IsReport reports whether a name suggests a log, a table, a plot or metrics.
 func IsReport(name string) bool {
 	base := strings.ToLower(path.Base(name))
-	for _, journal := range []string{"-journal", "-wal", "-shm"} { // they belong to their database
+	// A SQLite journal is classified like its database.
+	for _, journal := range []string{"-journal", "-wal", "-shm"} {
 		base = strings.TrimSuffix(base, journal)
 	}
 	switch extension := path.Ext(base); {

@@ -32,7 +32,9 @@ func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
 	clear(t.to.dirs) // the cache predates the download and may be stale
 	t.broken, t.vacated = map[string]bool{}, map[string]bool{}
 	for {
-		if !t.fromVolume { // findLeftovers has the whole listing, and does the same
+		// For a volume, findLeftovers has already excluded renamed files, using the complete
+		// listing.
+		if !t.fromVolume {
 			t.keepRenamed(plan.Steps)
 		}
 		changed := t.applySteps(plan.Steps)
@@ -85,7 +87,8 @@ func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
 			err = fmt.Errorf("%s %s: %w", step.Action, files.Quoted(step.Path), err)
 			t.failed = cmp.Or(t.failed, t.cannotWrite(t.to.absolute(step.Path), err))
 		}
-		// In a volume, later steps rely on the path being free.
+		// In a volume, later steps assume that this step has freed the path, so replan if it
+		// failed.
 		if vacates := step.Action == fetchplan.Delete || step.Action == fetchplan.Displace; err != nil && vacates && t.fromVolume {
 			return &changedError{step.Path}
 		}
@@ -198,7 +201,8 @@ func (t *transfer) discard(name string) error {
 	return nil
 }
 
-// discardLeftover is discard for the copy of a volume. It returns a *changedError if the entry stays.
+// discardLeftover is the equivalent of discard for the local copy of a volume. It returns a
+// *changedError if the entry has changed or must be kept.
 func (t *transfer) discardLeftover(step fetchplan.Step) error {
 	name := step.Path
 	now, err := t.to.root.Lstat(name)
@@ -223,7 +227,8 @@ func (t *transfer) discardLeftover(step fetchplan.Step) error {
 }
 
 // removeDirectory removes a directory that is empty apart from files such as .DS_Store, which go to
-// the trash. Otherwise, a program could try to resume from the remains of a checkpoint.
+// the trash. If those files kept the directory alive, a program could mistake it for a checkpoint
+// and try to resume from it.
 func (t *transfer) removeDirectory(dir string) error {
 	entries, err := fs.ReadDir(t.to.root.FS(), dir)
 	if err != nil {
@@ -240,8 +245,9 @@ func (t *transfer) removeDirectory(dir string) error {
 	return t.to.root.Remove(dir)
 }
 
-// withoutMetadata returns the entries of dir that no file manager has created. A result that only has
-// such a name, like a program's thumbs.db, is left to the planner.
+// withoutMetadata returns the entries of dir, except for file manager metadata such as .DS_Store.
+// It keeps a transferred file that merely has such a name, like a program's thumbs.db, so that the
+// planner decides what happens to it.
 func (t *transfer) withoutMetadata(dir string, entries []fs.DirEntry) []fs.DirEntry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool {
 		name := path.Join(dir, e.Name())
@@ -270,7 +276,8 @@ func (t *transfer) displace(name string) error {
 // directory cache.
 func (t *transfer) forget(name string) {
 	if t.fromVolume {
-		// Otherwise, the user would seem to have deleted the file, and it would not be restored.
+		// With the record still there, a later fetch would conclude that the user deleted the file,
+		// and would not download it again.
 		t.ledger.put(t.to.absolute(name), record{})
 	} else {
 		t.record.Remove(name)

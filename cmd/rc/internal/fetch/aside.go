@@ -68,9 +68,10 @@ func (t *transfer) recordAside(gone []string, complete bool) {
 	t.removeEmptyAside()
 }
 
-// recordedDeletions returns the job's deletions from the mirror record, because the host may since have
-// evicted its own list. If this fetch only moves set-aside files into place, it returns only the deletions in
-// their folders. Any other folder may now contain another job's files, which a deletion would leave incomplete.
+// recordedDeletions returns the paths that the job deleted. It reads them from the mirror record,
+// because the host may have evicted its own list. If this fetch only moves set-aside files into
+// place, it returns only the deletions in those files' folders. Other folders may contain another
+// job's files by now, and a deletion would leave them incomplete.
 func (t *transfer) recordedDeletions() []string {
 	deleted := t.record.Aside[mirror.JobOf(t.job)].Deleted
 	if !t.fromRecord {
@@ -85,8 +86,8 @@ func (t *transfer) recordedDeletions() []string {
 	return slices.DeleteFunc(slices.Clone(deleted), func(name string) bool { return !arriving[mirror.FolderOf(name, false)] })
 }
 
-// omitsDeletion reports whether recordedDeletions left out a file that is still here. A later fetch of all
-// results must then apply the deletions.
+// omitsDeletion reports whether recordedDeletions omitted a file that is still among the project's
+// outputs. A later fetch of all results must then apply that deletion.
 func (t *transfer) omitsDeletion() bool {
 	applied := map[string]bool{}
 	for _, name := range t.input.Deleted {

@@ -30,11 +30,15 @@ type result struct {
 	earlier  string // a local file that may be an earlier version, or ""
 	unseen   string // the job whose version was replaced but not sent to this job, or ""
 
-	follows  bool   // it is large, and is downloaded only because it may be a log that has grown
+	// follows is set for a file that is downloaded only because it may be a log that has grown; see
+	// mayBeGrowingLog.
+	follows  bool
 	extends  string // see fetchplan.Result.Extends
 	appended bool   // this fetch appended to the local file
 
-	newlyNamed bool // the local copy was downloaded automatically, and this fetch names it
+	// newlyNamed is set if the local copy was downloaded automatically, and this is the first fetch
+	// that requests it by name.
+	newlyNamed bool
 
 	unverified *unverifiedCopy // set if the result is downloaded only for a comparison
 }
@@ -67,7 +71,8 @@ func (t *transfer) choose() (wanted []*result) {
 		if r.state != fetchplan.Missing {
 			continue
 		}
-		if r.unverified != nil { // probably needs no transfer, so it is never postponed
+		// The local copy probably matches, so the download is cheap and is never postponed.
+		if r.unverified != nil {
 			wanted = append(wanted, r)
 			continue
 		}
@@ -206,7 +211,8 @@ func (d *destination) findDirectory(name, jobID string) string {
 	}
 }
 
-// resembles reports whether a local entry has a result's size and modification time, or its target.
+// resembles reports whether a local file has a result's size and modification time or, if the
+// result is a symlink, the same target.
 func (d *destination) resembles(local string, info fs.FileInfo, r *result) bool {
 	if r.Target != "" {
 		target, _ := d.root.Readlink(local)

@@ -82,13 +82,14 @@ type Fetcher struct {
 	origin   job.Place
 	sources  []string      // see sourcesOf
 	oldHost  func() string // see job.Cluster.OldHostText
-	cluster  job.Cluster   // for advice
+	cluster  job.Cluster   // for generating advice
 	advisor  mirror.Advisor
 	ledger   *ledger
 	complete map[string]bool // array members that were fetched after they finished
 
-	locateVolume  stored.VolumeLocator
-	forcesVolumes bool // Force, which may be cleared for the job's own results
+	locateVolume stored.VolumeLocator
+	// forcesVolumes is the value of Force for output volumes. checkForce may clear Force itself.
+	forcesVolumes bool
 }
 
 // Run creates a Fetcher, fetches once, and closes it.
@@ -225,14 +226,15 @@ func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 		t.recordMembers()
 	}
 	t.sendReceipts(ctx, err)
-	t.report.Warnings = append(t.report.Warnings, t.spellingWarnings()...) // last, because they lose no result
+	// These warnings come last, because they do not mean that any result is missing.
+	t.report.Warnings = append(t.report.Warnings, t.spellingWarnings()...)
 	return t.report, t.suggestVolumes(ctx, err)
 }
 
 // ErrFull indicates that the destination is out of disk space or over its quota.
 var ErrFull = errors.New("the disk is full")
 
-// quotaError is ErrFull for a disk that still has room for other users.
+// quotaError is the variant of ErrFull for an exceeded disk quota.
 type quotaError struct{}
 
 func (quotaError) Error() string { return "your disk quota is exceeded" }

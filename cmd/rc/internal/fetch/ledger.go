@@ -21,11 +21,12 @@ type record struct {
 	Original bool `json:"original,omitempty"`
 	// Uploaded is set if rc volume add has uploaded the file since the last fetch.
 	Uploaded upload `json:"uploaded,omitzero"`
-	// Size is set only under a weightsKey.
+	// Size is the size of a weights file in the volume. It is set only in records with a
+	// weightsKey.
 	Size int64 `json:"size,omitempty"`
 	// Source is set for a file from an output volume.
 	Source source `json:"source,omitzero"`
-	// Volume is set only under a contentsKey.
+	// Volume summarizes a whole volume. It is set only in records with a contentsKey.
 	Volume contents `json:"volume,omitzero"`
 }
 
@@ -37,7 +38,8 @@ type records map[string]record
 // record is safe: the fetched file is then protected as the user's own work. The ledger therefore
 // takes no lock and reports no errors.
 //
-// A key is an absolute path. For other facts about that path, a word and a space precede it.
+// The key of a fetched file is its absolute path. Other kinds of record prefix the path with a word
+// and a space, as in "reported /home/ann/out/loss.csv".
 type ledger struct {
 	ledgerFiles
 	known   map[string]records // by the directory part of the key

@@ -32,7 +32,8 @@ type ledgerFiles struct {
 	checkouts      map[string][]recordStore // results of storesOf
 }
 
-// recordStore is a directory with the records of the files below top.
+// recordStore is a checkout's directory of ledger files. dir contains the records of the files
+// below top, the checkout's root.
 type recordStore struct{ dir, top string }
 
 func newLedgerFiles() ledgerFiles {
@@ -43,8 +44,9 @@ func newLedgerFiles() ledgerFiles {
 	return l
 }
 
-// markCheckout gives an ID to a project that has none, because its jobs get their output volumes only
-// from --volume. After an error, its records stay in the cache.
+// markCheckout gives the project a checkout ID, so that its records are stored in the checkout. A
+// project lacks an ID if its jobs specify their output volumes only with --volume. After an error,
+// the records stay in the cache.
 func (f *Fetcher) markCheckout(ctx context.Context) {
 	if id, _ := worktree.CheckoutID(f.origin.Dir); id != "" || !f.job.Volumes.HasOutputs() {
 		return
@@ -96,15 +98,18 @@ func (l ledgerFiles) files(dir string) (files []string) {
 	return files
 }
 
-// read returns a directory's records, and moves them to the file where they belong.
+// read returns a directory's records, merged from all files that can contain them. It moves any
+// misplaced records to the preferred file.
 func (l ledgerFiles) read(dir string) records {
 	files := l.files(dir)
 	all, misplaced := records{}, false
-	// The first file is read last, so that records that another process is moving are not missed.
+	// Read the preferred file last, so that records are not missed while another process moves them
+	// there.
 	for i := len(files) - 1; i >= 0; i-- {
 		for name, r := range readRecords(files[i]) {
 			misplaced = misplaced || i > 0
-			// With equal times, the misplaced record is an update that could not be written elsewhere.
+			// On a tie, the misplaced record wins: it is an update that could not be written to the
+			// preferred file.
 			if other, found := all[name]; !found || r.At.After(other.At) {
 				all[name] = r
 			}

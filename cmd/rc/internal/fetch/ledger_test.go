@@ -15,7 +15,8 @@ func (v *outputVolume) mark() {
 	must(v.t, err)
 }
 
-// renameAndClearCache removes everything that depends on the project's path.
+// renameAndClearCache renames the project and clears the cache, so that no record can be found by
+// the project's old path.
 func (v *outputVolume) renameAndClearCache() {
 	v.t.Helper()
 	must(v.t, os.Rename(v.dir, v.dir+"-renamed"))

@@ -77,8 +77,9 @@ func (p *push) absolute(name string) string {
 	return filepath.Join(p.root.Name(), filepath.FromSlash(name))
 }
 
-// list returns the files that a submission would send, except for outputs that git ignores. Even if
-// such a file has changed locally, that is rarely an edit for the job: opening a database is enough.
+// list returns the files that a submission would send, except for outputs that git ignores. A local
+// change to such an output is rarely an edit that is meant for the job. For example, merely opening
+// a database can modify it.
 func (p *push) list(ctx context.Context) (candidates []edits.File, err error) {
 	var outputs map[string]mirror.Output
 	if p.mirrors() && p.job.Array == "" {

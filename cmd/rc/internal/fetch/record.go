@@ -228,7 +228,8 @@ func (t *transfer) addOutputs(record *mirror.Record) {
 			if contents, err := t.to.contentsOf(r.name); err == nil {
 				record.Add(r.name, self, contents)
 			}
-		case r.contents != "" && r.contents != known.Contents: // compared, and the record is outdated
+		// A comparison has shown that the recorded contents are outdated.
+		case r.contents != "" && r.contents != known.Contents:
 			record.Add(r.name, self, r.contents)
 		}
 		if output := record.Outputs[r.name]; r.at == r.name && output.By == self && t.isFinal(r) {

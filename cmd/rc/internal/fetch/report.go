@@ -160,8 +160,8 @@ func andMore(first string, count int) string {
 	return fmt.Sprintf("%s and %d more", first, count-1)
 }
 
-// CompareSteps returns a marked step for each of the first few conflicts. Its command compares the
-// local file with the job's version.
+// CompareSteps returns a next step (see textfmt.Step) for each of the first few conflicts, with a
+// command that compares the local file with the job's version.
 func (r *Report) CompareSteps() (steps string) {
 	word := func(name string) string {
 		return textfmt.ShellWord(filepath.Join(r.Directory, filepath.FromSlash(name)))
@@ -237,7 +237,8 @@ func (r *Report) DeletedNote() string {
 	return fmt.Sprintf("moved %s to %s (%s)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.trashPath()+"/"), why)
 }
 
-// trashPath returns the trash for display. It is outside r.Directory for the volumes of an array.
+// trashPath returns the path of the trash directory for display. For an array's volumes, the trash
+// is outside r.Directory.
 func (r *Report) trashPath() string {
 	if r.Trash == "" {
 		return r.relative(trashDir)

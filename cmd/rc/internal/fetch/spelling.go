@@ -18,8 +18,9 @@ import (
 // listings, so it must not be used again after the fetch has created files.
 type spellings struct {
 	to       *destination
-	listings map[string][]string            // the sorted names in each directory
-	folded   map[string]map[string][]string // the same by fetchplan.Spelling; built on demand
+	listings map[string][]string // the sorted names in each directory
+	// folded indexes each directory's names by fetchplan.Spelling. It is built on demand.
+	folded map[string]map[string][]string
 }
 
 func newSpellings(to *destination) *spellings {
@@ -54,7 +55,7 @@ func (s *spellings) storedBase(name string) string {
 	return base
 }
 
-// stored returns a path as its directories list it.
+// stored applies storedBase to every element of a path.
 func (s *spellings) stored(name string) string {
 	if name == "." {
 		return name
@@ -94,7 +95,8 @@ func (t *transfer) keepRenamed(steps []fetchplan.Step) {
 }
 
 // spellingWarnings returns a warning for each of the first few result paths that the local file
-// system stores under another name. Later jobs receive that name, and so miss the result.
+// system stores under another spelling. Later jobs receive the local spelling, so they will not
+// find the result under the name that the program uses.
 func (t *transfer) spellingWarnings() (warnings []string) {
 	local, seen, count := newSpellings(t.to), map[string]bool{".": true}, 0
 	for _, r := range t.results {
@@ -115,7 +117,8 @@ func (t *transfer) spellingWarnings() (warnings []string) {
 	return warnings
 }
 
-// spellingWarning escapes all but ASCII, because two forms of an accented letter look identical.
+// spellingWarning formats one warning. It escapes non-ASCII characters, because two Unicode forms
+// of an accented letter look identical.
 func spellingWarning(written, stored string) string {
 	return fmt.Sprintf("the job wrote %+q, which this disk treats as your %+q. The host distinguishes the two, so later jobs will not find %+[1]q; rename yours (with git mv if git tracks it), or use %+[2]q in your program",
 		written, stored)

@@ -150,7 +150,8 @@ func (s *stage) demote(r *result) {
 	}
 	if dir, err := s.root.OpenRoot(path.Dir(staged)); err == nil {
 		if earlier, err := dir.Open(path.Base(staged)); err == nil {
-			_ = filecopy.Seed(dir, path.Base(staged), r.Bytes, earlier) // only saves time
+			// A failure only means that more data is downloaded.
+			_ = filecopy.Seed(dir, path.Base(staged), r.Bytes, earlier)
 			_ = earlier.Close()
 		}
 		_ = dir.Close()
@@ -158,8 +159,9 @@ func (s *stage) demote(r *result) {
 	_ = s.root.RemoveAll(staged) // if the stage is not writable, the download reports that
 }
 
-// finalList is the file in which an interrupted fetch lists the final versions that it was
-// downloading. Losing the list only slows down the next fetch.
+// finalList is the name of the file in which an interrupted fetch lists its downloads that were
+// final versions (see transfer.isFinal). The next fetch can reuse those without a checksum, so
+// losing the list only slows it down.
 const finalList = "final"
 
 func (s *stage) saveFinalList(lines []string) {

@@ -61,8 +61,11 @@ type transfer struct {
 	// Only for a volume:
 	finishedAt time.Time               // of the job's last rank or member; valid if ended
 	isNamed    func(local string) bool // see fileState.named
-	replaced   []string                // the downloads that went to the trash to make way for a new version
-	sourceOf   func(*result) source    // for a result that has just been delivered
+	// replaced lists the earlier downloads that were moved to the trash to make way for a new
+	// version.
+	replaced []string
+	// sourceOf returns the ledger's source for a result that has just been delivered.
+	sourceOf func(*result) source
 
 	input    fetchplan.Input        // Results starts with t.results, in the same order
 	observed map[string]fs.FileInfo // file info for each entry in input.Local
@@ -97,7 +100,8 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 		waited := false
 		t.stage, err = openStage(ctx, t.to.root, t.id, func() {
 			waited = true
-			t.hosts.Close() // the other fetch may need the host's last free transfer
+			// Release our transfer slot, because the other fetch may be waiting for it.
+			t.hosts.Close()
 			t.Note("waiting for another fetch of " + t.id)
 		})
 		if err != nil {
@@ -114,7 +118,8 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	}
 	// Download and hash before locking the mirror record, so that submissions are not blocked.
 	t.fillStage(ctx, wanted)
-	t.hosts.Close() // an unused transfer must not stay open during the wait for that lock
+	// Do not occupy a transfer slot on the host while waiting for that lock.
+	t.hosts.Close()
 	defer t.count()
 	if t.mirrors() {
 		err := mirror.Update(ctx, t.origin.Dir, t.Note, func(record *mirror.Record) error { return t.deliverMirrored(ctx, record) })
@@ -137,8 +142,9 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	return nil
 }
 
-// fillStage downloads and hashes results. Files that an interrupted fetch has completed are reused
-// unchecked only if they were final versions, because a download skips files by size and time.
+// fillStage downloads results into the stage and hashes them. A download skips staged files whose
+// size and time match, which proves nothing if the job could still write to them. So files that an
+// interrupted fetch has completed are verified by checksum, unless they were final versions.
 func (t *transfer) fillStage(ctx context.Context, wanted []*result) {
 	if t.stage == nil { // nothing is wanted
 		return

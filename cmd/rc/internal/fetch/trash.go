@@ -95,8 +95,9 @@ func expireTrash(root *os.Root, now time.Time) {
 	}
 }
 
-// pruneTrash deletes all but two versions of a file that has just gone to the trash, so that
-// repeated downloads of a checkpoint cannot fill the disk. It ignores errors, because bins expire.
+// pruneTrash is called for a file that has just gone to the trash. It keeps that version and one
+// older version and deletes the rest, so that repeated downloads of a checkpoint cannot fill the
+// disk. It ignores errors, because bins expire anyway.
 func (t *transfer) pruneTrash(name string) {
 	var older []string // newest first
 	bins, _ := fs.ReadDir(t.to.root.FS(), trashDir)
@@ -108,7 +109,7 @@ func (t *transfer) pruneTrash(name string) {
 	}
 	kept := 0
 	if t.Repeats {
-		// The rounds of --watch must not push out the version that preceded the job.
+		// With --watch, keep the version from before the job instead of one from an earlier round.
 		isOfJob := func(bin string) bool {
 			_, id, _ := strings.Cut(path.Base(bin), "-")
 			return id == t.id || strings.HasPrefix(id, t.id+".")
@@ -124,14 +125,15 @@ func (t *transfer) pruneTrash(name string) {
 	}
 }
 
-// compareBins orders bins by age. Within a second, longer job IDs and suffixes come later.
+// compareBins orders bins from oldest to newest. Within the same second, it compares name lengths
+// first, so that j-10 follows j-9 and a numbered suffix follows the plain name.
 func compareBins(a, b fs.DirEntry) int {
 	stampA, _, _ := strings.Cut(a.Name(), "-")
 	stampB, _, _ := strings.Cut(b.Name(), "-")
 	return cmp.Or(strings.Compare(stampA, stampB), cmp.Compare(len(a.Name()), len(b.Name())), strings.Compare(a.Name(), b.Name()))
 }
 
-// isRealFile reports whether a path is a file or a link, and does not lead through a link.
+// isRealFile reports whether a path is a file or a symlink, and none of its parents is a symlink.
 func (d *destination) isRealFile(name string) bool {
 	for at := name; at != "."; at = path.Dir(at) {
 		if info, err := d.root.Lstat(at); err != nil || info.IsDir() == (at == name) {

@@ -7,17 +7,17 @@ import (
 	"rcd/cmd/rc/internal/fetchplan"
 )
 
-// This file decides when size and modification time prove that a local copy is current. A job can
-// change a file without changing either, for example through a memory map. Any other copy is
-// downloaded again and compared. The download starts from the local copy, so an unchanged large
-// file costs a checksum on both sides, but no transfer.
+// This file decides when size and modification time prove that a local copy is current. They do not
+// always, because a job can change a file without changing either, for example through a memory
+// map. Without proof, the file is downloaded again and compared. The download starts from the local
+// copy, so an unchanged large file costs a checksum on both sides, but no transfer.
 
 // clockSkew is how far a host's clock may be behind that of the controllers.
 const clockSkew = time.Minute
 
 // unverifiedCopy is a local file that has a result's size and time, but perhaps not its contents.
 type unverifiedCopy struct {
-	state fetchplan.State // of the result, if the contents match
+	state fetchplan.State // the result's state if the contents turn out to match
 	at    string
 }
 
@@ -30,7 +30,8 @@ func (t *transfer) isFinal(r *result) bool {
 	if !t.hasEnded(r) || t.Saved || t.lost {
 		return false
 	}
-	// The API gives whole seconds, and many jobs save a checkpoint in their last one.
+	// The API reports finish times in whole seconds, and many jobs save a checkpoint in their last
+	// second, so compare whole seconds.
 	writtenByLaterJob := t.fromVolume && r.Modified.Truncate(time.Second).After(t.finishedAt)
 	return !writtenByLaterJob
 }
@@ -42,14 +43,18 @@ func (t *transfer) trusts(r *result, local string) bool {
 	}
 	last := t.ledger.get(t.to.absolute(local))
 	if t.fromVolume && last.Uploaded.Version == versionOf(r.Bytes, r.Modified) {
-		return true // a job's first write changes the time, even through a memory map
+		// The volume still has the uploaded version, because a job's first write changes the
+		// modification time, even through a memory map.
+		return true
 	}
 	if last.Submit == t.to.submit {
-		// --watch compares in its last round, instead of rereading every checkpoint in each one.
+		// --watch compares only in its last round, to avoid rereading every checkpoint in every
+		// round.
 		willFetchAgain := t.Repeats && !t.hasEnded(r)
 		return last.Final || willFetchAgain
 	}
-	// Otherwise every job would download all files that earlier jobs have left in the volume.
+	// Trust a volume's files that predate the job. Otherwise, every job's fetch would download all
+	// the files that earlier jobs have left there.
 	predatesJob := r.Modified.Before(t.job.SubmittedAt.Add(-clockSkew))
 	return t.fromVolume && last.Final && predatesJob
 }
@@ -64,7 +69,8 @@ func (t *transfer) confirm(r *result) {
 	if local.Contents != r.contents {
 		return
 	}
-	_ = t.to.root.Remove(r.at) // the stage is deleted later
+	// On failure, the file is deleted later with the stage.
+	_ = t.to.root.Remove(r.at)
 	r.state, r.at = r.unverified.state, r.unverified.at
 	t.ledger.put(t.to.absolute(r.at), t.recordOf(r, info, true))
 }

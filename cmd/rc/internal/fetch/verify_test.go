@@ -14,14 +14,14 @@ import (
 	"rcd/wire"
 )
 
-// In these tests, all files of a job have one time, so a text of the same length is a change that
-// only the contents reveal.
+// In these tests, all files of a job have the same modification time. A change that keeps a file's
+// length can therefore be detected only by comparing contents.
 
 func running(t *transfer) { t.ended = false }
 
 func watching(t *transfer) { t.Repeats = true }
 
-// counting adds the number of requested downloads to *n.
+// counting returns a hook that adds the number of requested downloads to *n.
 func counting(n *int) func(*transfer) {
 	return func(t *transfer) {
 		download := t.copy

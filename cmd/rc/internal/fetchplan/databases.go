@@ -36,7 +36,9 @@ func DatabaseOf(name string) string {
 func (p *planner) journalsOf(database string) (names []string) {
 	for _, suffix := range dataJournals {
 		journal := p.local(database + suffix)
-		mayBeJournal := p.Job.Volume && journal.Kind == Other // it changed, or could not be deleted
+		// In a volume, a file that has changed during the fetch or could not be deleted has the
+		// kind Other. It may still be a journal.
+		mayBeJournal := p.Job.Volume && journal.Kind == Other
 		if mayBeJournal || (journal.Kind == File && journal.Size > 0) {
 			names = append(names, database+suffix)
 		}

@@ -10,8 +10,9 @@ import (
 )
 
 // Gone returns the paths that no longer exist in the job's directory, children before parents. It
-// returns nil until the job's final results have been listed and downloaded. Once they have been
-// installed, it returns only paths in in.Retaken, so that a file that the user restored stays.
+// returns nil until the job's final results have been listed and downloaded. After a fetch has
+// installed those results, it returns only paths in the folders of in.Retaken, so that a repeated
+// fetch does not delete a file that the user has restored.
 func (in Input) Gone() []string {
 	if (!in.Job.Final && len(in.Retaken) == 0) || in.Job.Incomplete || in.Job.Interrupted {
 		return nil

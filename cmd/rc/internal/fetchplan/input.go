@@ -130,7 +130,8 @@ type Result struct {
 	SafeIgnore bool
 	// Named is set for a volume's file that the user requested by its path or directory.
 	Named bool
-	// Extends is set for a log that has only grown. It is the local file's contents.
+	// Extends is set for a log that has only grown. It is the Contents of the local file, with
+	// which the new version begins.
 	Extends string
 }
 
@@ -149,7 +150,9 @@ type Entry struct {
 	Login         bool // rc keeps its configuration or credentials at this path
 	Secret        bool // the name suggests credentials, as .env does
 	SuppliesRules bool // contains upload rules, like the target of a symlinked .rcignore
-	Backup        bool // a checkpoint in a volume's local copy, which only a Named result replaces; see also Extends
+	// Backup is set for a downloaded checkpoint file in a volume's local copy. Only a result that
+	// is Named, or that Extends the file, replaces it.
+	Backup bool
 }
 
 // Download is the version of a file that rc last wrote.

@@ -12,7 +12,8 @@ import (
 )
 
 // Spelling normalizes a file name so that variants that a file system may treat as identical
-// compare equal. It ignores invisible characters (macOS), and whatever filename.Fold does.
+// compare equal. It removes invisible characters, which macOS ignores, and then applies
+// filename.Fold.
 func Spelling(name string) string {
 	return filename.Fold(strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Cf, r) {

@@ -11,8 +11,9 @@ import (
 // Leftover is a local entry that may no longer belong in the copy of a volume.
 type Leftover struct {
 	Path string
-	// Source is the file's path in the volume, in the notation of Path. The two differ for a copy
-	// such as loss.volume.png. Source is "" for a directory.
+	// Source is the path of the volume's file, relative to the same directory as Path. The two
+	// differ for a copy under an alternative name, such as loss.volume.png. Source is "" for a
+	// directory.
 	Source string
 	// Gone is set if a complete listing of the volume lacks the entry. Otherwise it is a copy under
 	// an alternative name, which is obsolete once the result is in place.
@@ -23,7 +24,8 @@ type Leftover struct {
 	Entries int
 }
 
-// planVolume plans to make room for the results, to write them, and to delete obsolete copies.
+// planVolume plans the steps that clear the results' paths, write the results, and delete obsolete
+// copies.
 func (p *planner) planVolume() {
 	p.deleteLeftovers()
 	for i, r := range p.Results {
@@ -35,9 +37,10 @@ func (p *planner) planVolume() {
 	p.deleteLeftovers() // the results that are now in place supersede their other copies
 }
 
-// deleteLeftovers plans the deletions that the steps so far allow.
+// deleteLeftovers plans the deletion of the leftovers that are obsolete, given the steps planned so
+// far.
 func (p *planner) deleteLeftovers() {
-	vacated := map[string]int{} // entries, by directory
+	vacated := map[string]int{} // the number of removed entries in each directory
 	for _, l := range p.Leftovers {
 		step := Step{Path: l.Path, Action: Delete, Reason: DeletedByJob}
 		var deletes bool
@@ -73,9 +76,10 @@ func (p *planner) isSmallDownload(name string) bool {
 	return local.Contents != "" && local.Contents == p.Fetched[name].Contents && !local.Backup
 }
 
-// isStaleJournal reports whether to delete a journal that the volume no longer has. A journal is
-// part of its database. It stays with a database that stays, and must not outlast that version even
-// if it was fetched by name.
+// isStaleJournal reports whether to delete a journal that the volume no longer has. A journal
+// belongs to one version of its database. It is kept if an outdated local database is kept. It is
+// deleted if the database is current or about to be replaced, even if the user fetched the journal
+// by name.
 func (p *planner) isStaleJournal(l Leftover) bool {
 	database := DatabaseOf(l.Path)
 	if p.local(database).Kind != File {
@@ -95,7 +99,9 @@ func (p *planner) isStaleJournal(l Leftover) bool {
 
 // displaceConflicts implements --force for one result.
 func (p *planner) displaceConflicts(r Result) {
-	if r.Kind == Dir { // directories precede their contents, so this also clears the way for those
+	// Directories precede their contents in the results, so this also clears the way for the
+	// contents.
+	if r.Kind == Dir {
 		if p.blocksDirectory(r.Name) && p.mayDisplace(r, r.Name) {
 			p.displace("", r.Name, Obstructed)
 		}
@@ -104,7 +110,7 @@ func (p *planner) displaceConflicts(r Result) {
 	if p.isForbiddenName(r, r.Name) || p.blocksDirectory(path.Dir(r.Name)) {
 		return
 	}
-	// A journal follows its database, which may have to stay.
+	// Displace nothing for a journal whose database could not be put in place.
 	if database := DatabaseOf(r.Name); p.written[database] && p.placed[database] != database {
 		return
 	}
