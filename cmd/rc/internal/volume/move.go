@@ -76,7 +76,8 @@ func (m *mover) move(ctx context.Context, volumes []located, to string) (summary
 			summary = append(summary, failure.Moved{Path: m.shown(v.Path), Dir: v.Dir})
 			continue
 		}
-		if slices.ContainsFunc(plans, func(p *movePlan) bool { return p.Dir == v.Dir }) { // in another profile
+		// Another profile uses the same volume, so it already has a plan.
+		if slices.ContainsFunc(plans, func(p *movePlan) bool { return p.Dir == v.Dir }) {
 			continue
 		}
 		p, err := m.plan(ctx, v, to)
@@ -93,7 +94,8 @@ func (m *mover) move(ctx context.Context, volumes []located, to string) (summary
 			return nil, err
 		}
 	}
-	// No job can run while a project's volumes are on different hosts, so the slow step comes first.
+	// Copy all volumes before switching any of them over. Copying is slow, and no job can run while
+	// a project's volumes are on different hosts.
 	for _, p := range plans {
 		if err := m.prepare(ctx, p); err != nil {
 			return nil, m.explainSuspension(p, err)
@@ -119,7 +121,9 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 	switch p.arrival {
 	case isAbandoned:
 		return nil
-	case isThere: // its directory is current, even if a sync reached it only through another host
+	// The target's copy is current. It may still be recorded as outdated, if a sync reached it only
+	// through another host that shares the directory.
+	case isThere:
 		return m.markCurrent(ctx, p.Dir, to)
 	case isAdopted:
 		return m.on(ctx, to, func(conn io.ReadWriteCloser, o filecopy.Options) error {
@@ -144,7 +148,9 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 			return p.target.err
 		}
 	}
-	if slices.Contains(p.copies.Outdated, to) { // otherwise, a repeated command would distrust the new copy
+	// Remove the target from the outdated hosts now, or a repeated command would distrust the new
+	// copy.
+	if slices.Contains(p.copies.Outdated, to) {
 		if err := m.record(ctx, p.Dir, []string{to}, hostNames(slices.Concat(p.current, p.outdated))); err != nil {
 			return err
 		}
@@ -159,8 +165,9 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 	return err
 }
 
-// forgetTransfers precedes the return to an older copy, which may lack files that rc has fetched or
-// synced. Fetches then keep the local files, and the next submission suggests a sync.
+// forgetTransfers prepares for falling back to an older copy of the volume, which may lack files
+// that rc has fetched or synced. It makes later fetches keep the local files, and makes the next
+// submission suggest a sync.
 func (m *mover) forgetTransfers(ctx context.Context, dir string) error {
 	store, err := m.state(ctx)
 	if err != nil {
@@ -211,7 +218,7 @@ func (m *mover) suggestDeleting(p *movePlan, retired []site) {
 	}
 }
 
-// handOver performs steps 2 to 4.
+// handOver performs steps 2 to 4 of the list at the top of this file.
 func (m *mover) handOver(ctx context.Context, p *movePlan) error {
 	if len(p.current) == 0 {
 		return nil
@@ -248,8 +255,8 @@ func (m *mover) handOver(ctx context.Context, p *movePlan) error {
 	return err
 }
 
-// isDefinite reports whether a step has certainly ended. After a lost connection, the target may still
-// complete its copy.
+// isDefinite reports whether err proves that the failed step is over, so that rolling back is safe.
+// A lost connection does not, because the target may still complete its copy.
 func isDefinite(err error) bool {
 	_, isRefusal := errors.AsType[*failure.State](err)
 	_, isAnswer := errors.AsType[*filecopy.RemoteError](err)
@@ -274,7 +281,8 @@ func (m *mover) explainSuspension(p *movePlan, err error) error {
 	return err
 }
 
-// retire leaves a marker in place of a copy, or updates the marker of a retired one.
+// retire makes a host's copy unavailable to jobs, and leaves a marker that points to the hosts in
+// to. If the copy is already retired, it only updates the marker.
 func (m *mover) retire(ctx context.Context, dir string, s site, to []string, pending bool) site {
 	return m.ask(ctx, s.host, func(conn io.ReadWriteCloser, o filecopy.Options) (filecopy.VolumeStatus, error) {
 		if s.Exists {
@@ -290,7 +298,7 @@ func (m *mover) restore(ctx context.Context, dir string, s site) error {
 	})
 }
 
-// record stores that a volume has left the hosts from, and is now on the hosts to.
+// record saves in the user's state that a volume has moved from the hosts in from to those in to.
 func (m *mover) record(ctx context.Context, dir string, from, to []string) error {
 	store, err := m.state(ctx)
 	if err != nil {
@@ -311,7 +319,8 @@ func (m *mover) markCurrent(ctx context.Context, dir, host string) error {
 
 // warnOfVolumesLeftBehind warns if no host has all volumes that jobs need.
 func (s *Session) warnOfVolumesLeftBehind(ctx context.Context, to string) {
-	all, _ := s.locate(ctx) // a submission reports the error
+	// Ignore the error, which the next submission reports.
+	all, _ := s.locate(ctx)
 	for _, v := range all {
 		if applies := v.entry.Profile == "" || v.entry.Profile == s.Profile; applies && !v.IsOn(to) {
 			s.Warn(fmt.Sprintf("jobs cannot start until volume %q is on %s too. "+textfmt.Step+"Move it: %s", s.shown(v.Path), to, s.moveCommand(to, v.Path)))
@@ -319,8 +328,9 @@ func (s *Session) warnOfVolumesLeftBehind(ctx context.Context, to string) {
 	}
 }
 
-// suggestSharingMove warns of each shared entry for one of the expanded directories that names a host
-// which the volume has left. Only this machine has recorded the move.
+// suggestSharingMove warns about each entry in .rc.yaml that still names a host that its volume has
+// left, because only this machine has recorded the move. It checks the volumes in dirs, which must
+// have {user} expanded.
 func (s *Session) suggestSharingMove(ctx context.Context, dirs ...string) {
 	for _, entry := range s.File.Entries {
 		v, err := s.locateEntry(ctx, entry)

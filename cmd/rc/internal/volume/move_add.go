@@ -15,10 +15,11 @@ import (
 	"rcd/wire"
 )
 
-// This file contains the steps of rc volume add for a volume that is on another host. They keep
-// outdated local files from taking its place.
+// This file contains the steps of rc volume add for a volume that already exists on another host.
+// They prevent an upload of outdated local files from replacing that volume.
 
-// followMarkers records the new location of a volume that another machine has moved.
+// followMarkers records the new location of a volume that was moved from another machine. It learns
+// the location from the markers that the move left on the old hosts.
 func (a *adder) followMarkers(ctx context.Context) error {
 	if a.Dir != "" || a.Attach != "" {
 		return nil
@@ -66,14 +67,17 @@ func (a *adder) checkLeaving(ctx context.Context) error {
 			return err
 		}
 	}
-	// A job that was submitted with a writable volume would change only one of its new copies.
+	// If a writable volume changes hosts, check for jobs on all its old hosts, because such a job
+	// would write to only one of the copies. Otherwise, check only the hosts that the volume is
+	// leaving.
 	if splitsWritable := a.isManaged() && a.relocates() && a.listed.Mode != model.VolumeReadOnly; !splitsWritable {
 		old.Hosts = slices.DeleteFunc(old.Hosts, a.entry.IsOn)
 	}
 	if len(old.Hosts) == 0 {
 		return nil
 	}
-	// Stopping jobs would not help, because an unreachable host cannot hand the volume over.
+	// If the old host is unreachable, report that instead of any jobs. Stopping them would not
+	// help, because the host cannot hand the volume over.
 	isCutOff := a.isStranded(*a.listed) && a.hostState(old.Hosts[0]) == wire.HostUnreachable
 	if isCutOff && a.isManaged() && len(a.On) > 0 && !a.look(ctx, a.On[0]).Exists {
 		return a.explainLostHost(ctx, fmt.Errorf("host %q %w", old.Hosts[0], errUnreachable))
@@ -81,7 +85,8 @@ func (a *adder) checkLeaving(ctx context.Context) error {
 	return a.mover().checkUnused(ctx, old)
 }
 
-// statusAfterMove returns the status on a host that the volume has left for the hosts to.
+// statusAfterMove returns the volume's status on a host from which it has moved to the hosts in to.
+// With --attach, it returns an error that suggests the new location instead.
 func (a *adder) statusAfterMove(ctx context.Context, host string, to []string) (filecopy.VolumeStatus, error) {
 	if a.Attach != "" {
 		attach := a.commandWith(func(o *AddOptions) { o.Attach = model.Volume{Hosts: to, Dir: a.dir}.Location() })
@@ -91,7 +96,7 @@ func (a *adder) statusAfterMove(ctx context.Context, host string, to []string) (
 	return s.VolumeStatus, s.err
 }
 
-// look returns what a host has of the volume, even if that host cannot move volumes.
+// look returns the volume's state on a host, even if that host is too old to support moves.
 func (a *adder) look(ctx context.Context, host string) site {
 	s := a.mover().trace(ctx, host, a.dir, "")
 	if errors.Is(s.err, errCannotMove) {
@@ -100,7 +105,7 @@ func (a *adder) look(ctx context.Context, host string) site {
 	return s
 }
 
-// findElsewhere returns what the other hosts have of the volume.
+// findElsewhere returns the volume's state on the other hosts that may have a copy.
 func (a *adder) findElsewhere(ctx context.Context, target site) (sites []site, _ error) {
 	expected := slices.Concat(a.hostsOf(a.entry.Volume), target.Trace.MovedTo.Names())
 	if a.listed != nil {
@@ -123,7 +128,8 @@ func (a *adder) findElsewhere(ctx context.Context, target site) (sites []site, _
 		sites = append(sites, s)
 	}
 	if unreachable != nil {
-		// Only a read-only volume has equal copies, so that another host can stand in.
+		// Another host can substitute for the unreachable one only if the volume is read-only,
+		// because only then are its copies identical.
 		isListedCopy := func(s site) bool { return s.Exists && a.listed.IsOn(s.host) }
 		if a.listed == nil || a.listed.Mode != model.VolumeReadOnly || !slices.ContainsFunc(sites, isListedCopy) {
 			return nil, unreachable.err
@@ -134,7 +140,8 @@ func (a *adder) findElsewhere(ctx context.Context, target site) (sites []site, _
 	if isNew || slices.ContainsFunc(sites, site.hasCopy) {
 		return sites, nil
 	}
-	// The entry can come from a colleague who has moved only their own volume.
+	// Search the remaining hosts too. A colleague may have changed the entry after moving their own
+	// volume, while this user's copy stayed where it was.
 	for _, host := range a.hostsOf(model.Volume{}) {
 		if host == target.host || slices.Contains(expected, host) {
 			continue
@@ -188,7 +195,9 @@ func (a *adder) copyExisting(ctx context.Context, host string) (copied bool, _ e
 	unlisted := hostNames(only(copies, func(s site) bool { return !a.entry.IsOn(s.host) }))
 	return true, a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) {
 		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
-		if len(unlisted) > 0 && a.listed != nil && !a.relocates() { // later syncs do not reach them
+		// Record that the volume has left the unlisted hosts, because later syncs will not update
+		// their copies.
+		if len(unlisted) > 0 && a.listed != nil && !a.relocates() {
 			c.MoveTo(unlisted, a.entry.Hosts)
 		}
 	})
@@ -209,8 +218,9 @@ func (a *adder) existsError(on, wanted string) error {
 	return refuse("%s. "+textfmt.Step+"Keep it there: %s"+textfmt.Step+"Move it: %s", text, a.moveCommand(on, a.entry.Path), move)
 }
 
-// startAgain prepares the upload of a volume that has no current copy. A retired one probably has
-// more of its files than the local directory, so the user must choose.
+// startAgain prepares to upload a volume that has no current copy. If a retired copy exists, it
+// refuses and lets the user choose, because that copy is probably more complete than the local
+// directory.
 func (a *adder) startAgain(ctx context.Context, target site, others []site) error {
 	for _, s := range append([]site{target}, others...) {
 		if s.Trace.Retired != "" {
@@ -248,8 +258,8 @@ func (a *adder) copyBetweenHosts(ctx context.Context, current []site, to string)
 	return err
 }
 
-// checkReproducible serves hosts that are too old to copy a volume. It returns nil if uploading the
-// local files gives an identical copy.
+// checkReproducible is the fallback for hosts that are too old to copy a volume between them. It
+// returns nil if uploading the local files would produce an identical copy.
 func (a *adder) checkReproducible(ctx context.Context, from, to string, tooOld error) error {
 	existing, err := a.readCopy(ctx, from, a.dir)
 	if err != nil {

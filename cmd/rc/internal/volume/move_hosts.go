@@ -19,7 +19,8 @@ import (
 
 // This file finds, compares and transfers the copies of a volume.
 
-// errCannotMove replaces filecopy.ErrOldHost, because such a host supports other volume commands.
+// errCannotMove replaces filecopy.ErrOldHost during a move. The usual message says that the host is
+// too old for volumes, but it may support every other volume command.
 var errCannotMove = errors.New("rcd is too old to move volumes; ask an operator to upgrade that host")
 
 // hostOperation is an operation of package filecopy.
@@ -33,7 +34,7 @@ type mover struct {
 	checkUnused func(ctx context.Context, v model.Volume) error
 }
 
-// mover requires that loadHosts has been called.
+// mover returns a mover for the session. loadHosts must have been called.
 func (s *Session) mover() *mover {
 	mentioned := map[string]bool{}
 	checkUnused := func(ctx context.Context, v model.Volume) error { return s.checkNoUsers(ctx, v, mentioned) }
@@ -50,12 +51,13 @@ func (m *mover) on(ctx context.Context, host string, operation hostOperation) er
 	})
 }
 
-// site is what one host has of a volume.
+// site is the state of a volume on one host.
 type site struct {
 	filecopy.VolumeStatus
 	host string
 	err  error // if set, the status is unknown
-	// awaited means that only an unfinished move names this host, so no job has been sent there.
+	// awaited is set if this host is known only as the target of an unfinished move, so no job has
+	// been sent there.
 	awaited bool
 }
 
@@ -66,7 +68,7 @@ func (s site) hasCopy() bool { return s.Exists || s.isSuspended() }
 
 func (s site) hasMarker() bool { return s.Trace.MovedTo != "" }
 
-// part returns where the files of the copy are.
+// part returns which directory contains the copy's files: the live one or the retired one.
 func (s site) part() filecopy.VolumePart {
 	if s.Exists {
 		return filecopy.PartLive
@@ -74,7 +76,8 @@ func (s site) part() filecopy.VolumePart {
 	return filecopy.PartRetired
 }
 
-// location returns the copy of the volume in dir as an argument for rc volume remove.
+// location returns the HOST:DIR of this copy, as rc volume remove accepts it. dir is the volume's
+// directory.
 func (s site) location(dir string) string {
 	if !s.Exists {
 		dir = path.Join(path.Dir(dir), s.Trace.Retired)
@@ -117,7 +120,8 @@ func (m *mover) trace(ctx context.Context, host, dir, probe string) site {
 	return s
 }
 
-// survey asks the hosts of a volume, and then the hosts that their markers name.
+// survey returns the volume's state on each of its hosts, and on every host that their move markers
+// lead to.
 func (m *mover) survey(ctx context.Context, v model.Volume) (sites []site) {
 	for _, host := range v.Hosts {
 		sites = append(sites, site{host: host})
@@ -126,7 +130,8 @@ func (m *mover) survey(ctx context.Context, v model.Volume) (sites []site) {
 		s := m.trace(ctx, sites[i].host, v.Dir, "")
 		s.awaited = sites[i].awaited
 		sites[i] = s
-		if s.awaited && s.Incomplete { // its marker is from an earlier move
+		// The target is still receiving the volume, so any marker there is from an earlier move.
+		if s.awaited && s.Incomplete {
 			continue
 		}
 		for _, next := range s.Trace.MovedTo.Names() {
@@ -138,8 +143,9 @@ func (m *mover) survey(ctx context.Context, v model.Volume) (sites []site) {
 	return sites
 }
 
-// probeShared returns those of the sites whose directory is the same as the target's, for example in a
-// home on NFS. Inode numbers cannot prove that, because separate disks can assign the same ones.
+// probeShared returns the sites that share the target's directory, for example in a home directory
+// on NFS. It creates a probe on the target and checks which sites see it. Inode numbers are no
+// proof, because separate disks can assign the same ones.
 func (m *mover) probeShared(ctx context.Context, dir, target string, sites []site) (shared []site, err error) {
 	if len(sites) == 0 {
 		return nil, nil
@@ -163,7 +169,8 @@ func (m *mover) probeShared(ctx context.Context, dir, target string, sites []sit
 	}))
 }
 
-// list returns the entries of a copy. It omits unreadable ones only if rc does not manage the directory.
+// list returns the entries of a copy. Unreadable entries are an error if rc manages the directory,
+// and are omitted otherwise.
 func (m *mover) list(ctx context.Context, dir string, s site, managed bool) (tree filecopy.VolumeTree, err error) {
 	err = m.on(ctx, s.host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
 		tree, err = filecopy.ListVolumePart(ctx, conn, dir, s.part(), o)
@@ -188,7 +195,7 @@ type mismatch struct {
 	a, b site
 }
 
-// compare returns nil if all copies are identical.
+// compare returns the first difference between the copies, or nil if they are all identical.
 func (m *mover) compare(ctx context.Context, dir string, copies []site, managed bool) (*mismatch, error) {
 	if len(copies) < 2 {
 		return nil, nil
@@ -246,7 +253,8 @@ func (m *mover) relay(ctx context.Context, dir, from string, fromPart filecopy.V
 		pushed, restart := false, false
 		o.Relay = func(ctx context.Context, push func(io.ReadWriteCloser) error) error {
 			targetErr = m.on(ctx, to, func(conn io.ReadWriteCloser, _ filecopy.Options) error {
-				if restart = pushed; restart { // the first attempt has used up the source's connection
+				// This is a retry, but the first attempt has already consumed the source's stream.
+				if restart = pushed; restart {
 					return conn.Close()
 				}
 				pushed = true
@@ -267,8 +275,9 @@ func (m *mover) relay(ctx context.Context, dir, from string, fromPart filecopy.V
 	return result, explainInexact(cmp.Or(err, targetErr))
 }
 
-// deliver creates the volume on a host as an exact copy of source, together with its side files. It
-// also succeeds if the volume appears there meanwhile, so the caller must compare the two.
+// deliver creates the volume on a host as an exact copy of source, together with rc's own files
+// about it, such as the manifest. It also succeeds if the volume has appeared on that host in the
+// meantime, so the caller must compare the two copies.
 func (m *mover) deliver(ctx context.Context, dir string, source site, to string) (filecopy.Result, error) {
 	if _, err := m.relay(ctx, dir, source.host, filecopy.PartSide, to, filecopy.PartSide); err != nil {
 		return filecopy.Result{}, fmt.Errorf("copy the volume's manifest: %w", err)

@@ -16,7 +16,7 @@ import (
 // This file tells the user how to continue without a host that stores their volumes. A job needs all
 // volumes on one host, so the advice covers the whole checkout, not just the volume that was named.
 
-// hostState returns "" for a host that is not in the cluster.
+// hostState returns a host's state, or "" if the host is not in the cluster.
 func (s *Session) hostState(name string) wire.HostState {
 	at := slices.IndexFunc(s.hosts, func(h wire.Host) bool { return h.Name == name && len(h.Devices) > 0 })
 	if at < 0 {
@@ -51,9 +51,10 @@ func (s *Session) isStranded(v model.Volume) bool {
 	return len(v.Hosts) > 0 && len(s.survivors(v.Hosts)) == 0
 }
 
-// recovery is the commands that give a checkout its volumes on another host. They delete no files.
+// recovery collects the commands that set up a checkout's volumes on another host. None of them
+// deletes files.
 type recovery struct {
-	lost     []string // hosts
+	lost     []string // the hosts that are unreachable or not in the cluster
 	replaced []string // quoted paths of the volumes that start again from local files
 	absent   []string // those among them that are read-only and have no local files
 
@@ -61,8 +62,9 @@ type recovery struct {
 	forget, relocate, create []string
 }
 
-// lostHostError replaces err with the commands that continue on the host to, followed by then. It
-// returns err if no lost host keeps the checkout's jobs from running there.
+// lostHostError returns an error that suggests the commands for continuing on the host to, followed
+// by the commands in then. It returns err unchanged unless a lost host prevents the checkout's jobs
+// from running there.
 func (s *Session) lostHostError(ctx context.Context, err error, to string, then ...string) error {
 	volumes, _ := s.locate(ctx) // the caller has its own error to report
 	var r recovery
@@ -110,12 +112,13 @@ func (s *Session) planRecovery(ctx context.Context, r *recovery, v located, to s
 		r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove"))
 		return
 	}
-	// Sharing the volume afterward gives it a new directory, to which no record of the old one applies.
+	// For a shared entry, create the volume as a declared one, and only then share it. That gives
+	// it a new directory, so the records of the lost volume do not apply to it.
 	r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove", "--yes"))
 	r.create = append(r.create, add("--shared"))
 }
 
-// explainLostHost adds a way forward to an error of rc volume add about an unreachable host.
+// explainLostHost adds recovery commands to an rc volume add error about an unreachable host.
 func (a *adder) explainLostHost(ctx context.Context, err error) error {
 	targets := a.survivors(a.On)
 	if !errors.Is(err, errUnreachable) || len(targets) == 0 {
@@ -124,8 +127,8 @@ func (a *adder) explainLostHost(ctx context.Context, err error) error {
 	return a.lostHostError(ctx, err, targets[0])
 }
 
-// checkOnApplies refuses --on without a path if a volume already exists on other hosts, because the
-// flag only places new volumes.
+// checkOnApplies refuses rc volume add --on without a path if a volume already exists on other
+// hosts. In that form, the flag only chooses the hosts for new volumes.
 func (a *adder) checkOnApplies(ctx context.Context) error {
 	at := slices.IndexFunc(a.On, func(host string) bool { return !a.listed.IsOn(host) })
 	if at < 0 {

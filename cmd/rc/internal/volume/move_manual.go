@@ -12,8 +12,9 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// A user can also move a volume with rc cp, rc volume add --on and rc volume clear --on. That neither
-// copies exactly nor retires anything, so this file keeps an outdated copy from winning.
+// A user can also move a volume manually, with rc cp, rc volume add --on and rc volume clear --on.
+// Those commands neither make an exact copy nor retire the old one, so the checks in this file
+// prevent an outdated copy from replacing a newer one.
 
 // hostCopy is a volume's directory on one host.
 type hostCopy struct {
@@ -38,8 +39,9 @@ func (c hostCopy) newest() (modified int64) {
 	return modified
 }
 
-// aheadOf returns a file that is missing or older in other. It returns "" if there is none, or if other
-// was written more recently: jobs delete old checkpoints, so missing files alone prove nothing.
+// aheadOf returns a file of c that is missing or older in other, or "" if there is none. It also
+// returns "" if other was written to more recently: jobs delete old checkpoints, so missing files
+// alone do not prove that a copy is outdated.
 func (c hostCopy) aheadOf(other hostCopy) string {
 	if names := notIn(other.tree, c.tree); len(names) > 0 && c.newest() >= other.newest() {
 		return names[0]
@@ -59,7 +61,8 @@ func (c hostCopy) checkReplacedBy(current hostCopy, dir string) error {
 	return nil
 }
 
-// checkMove compares a newly registered location with the one that jobs have used so far.
+// checkMove checks that the volume's new location is not missing newer files from the location that
+// jobs have used so far. It refuses the change if rc manages the directory, and otherwise warns.
 func (a *adder) checkMove(ctx context.Context, host string) error {
 	if a.listed == nil {
 		return nil
@@ -100,7 +103,8 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	return nil
 }
 
-// explainRetired is the error of rc volume clear --on for a host that rc volume move has left.
+// explainRetired returns the error for rc volume clear --on if rc volume move has already moved the
+// volume away from that host.
 func (s *Session) explainRetired(ctx context.Context, host, dir string) error {
 	old := s.mover().trace(ctx, host, dir, "")
 	switch {

@@ -14,14 +14,16 @@ import (
 	"rcd/model"
 )
 
-// This file decides what rc volume move must do for one volume. It derives that from the hosts alone,
-// so any machine can continue an interrupted move.
+// This file decides what rc volume move must do for one volume. It derives the progress of a
+// move from the hosts alone, so any machine can continue an interrupted move.
 
 // movePlan is the work for one volume.
 type movePlan struct {
 	located
 	target site
-	sites  []site // all hosts on the volume's path so far
+	// sites are the volume's recorded hosts, the hosts that their markers lead to, and any other
+	// host on which a search found a copy.
+	sites []site
 
 	// current are the identical copies to retire. The first is the source. outdated are retired too, but
 	// never read. Neither contains the target or a host that shares its directory.
@@ -33,19 +35,19 @@ type movePlan struct {
 	isLost   bool // the recorded hosts have no copy, so the plan uses one that may be older
 
 	sent    int64    // see failure.Moved
-	retired []string // likewise
+	retired []string // see failure.Moved
 }
 
 // arrival is how the target gets the volume.
 type arrival uint8
 
 const (
-	isThere     arrival = iota // it has a current copy
-	isCopied                   // it has no directory
-	isReplaced                 // its copy is outdated, and is retired first
-	isAdopted                  // it has an identical directory, for example from rc cp
-	isRestored                 // its retired copy is used again
-	isAbandoned                // it has the only copy, which the volume left earlier
+	isThere     arrival = iota // the target already has a current copy
+	isCopied                   // the target has no directory yet
+	isReplaced                 // the target's copy is outdated, and is retired first
+	isAdopted                  // the target has an identical directory, such as from rc cp
+	isRestored                 // the target's retired copy is used again
+	isAbandoned                // the only remaining copy is an old one on the target
 )
 
 // changesHosts reports whether the plan copies, retires or revives any files.
@@ -56,7 +58,7 @@ func (p *movePlan) changesHosts() bool {
 	return p.arrival != isThere || len(p.current)+len(p.outdated) > 0
 }
 
-// everywhere returns the volume on all hosts that the plan involves.
+// everywhere returns the volume with Hosts set to every host that the plan involves.
 func (p *movePlan) everywhere() model.Volume {
 	v := p.Volume
 	v.Hosts = append(hostNames(p.sites), p.target.host)
@@ -125,8 +127,9 @@ func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, erro
 }
 
 // checkNoNamesake refuses to move a volume if this machine's record for its directory describes a
-// separate volume, whose jobs would follow the move. Two projects can name one directory on different
-// hosts. v has its Dir expanded, and includes the target among its hosts.
+// different volume. That can happen if two projects use the same directory name on different hosts.
+// Recording the move would then redirect the other project's jobs too. v must have its Dir
+// expanded, and include the target among its hosts.
 func (m *mover) checkNoNamesake(ctx context.Context, v model.Volume, to string) error {
 	store, err := m.state(ctx)
 	if err != nil {
@@ -169,8 +172,9 @@ func (m *mover) checkAnswers(sites []site) error {
 	return nil
 }
 
-// search returns the user's copies of a managed volume on the hosts that are not in skip. An entry in
-// .rc.yaml names the same hosts for everybody, so a colleague's commit can point away from them.
+// search returns the user's copies of a managed volume on the hosts that are not in skip. Copies
+// can be on unlisted hosts because an entry in .rc.yaml names the same hosts for every user, and a
+// colleague may have committed different ones.
 func (m *mover) search(ctx context.Context, v located, skip []string) (found []site) {
 	if !volumedir.IsManaged(v.Dir) {
 		return nil
@@ -186,8 +190,8 @@ func (m *mover) search(ctx context.Context, v located, skip []string) (found []s
 	return found
 }
 
-// planWithoutCopy handles a volume whose current copy was lost or deleted. Only the target's own old
-// copy can replace it, because the user has named that host.
+// planWithoutCopy handles a volume whose current copy was lost or deleted. It falls back to an old
+// copy only if that copy is on the target, because the user has explicitly chosen that host.
 func (m *mover) planWithoutCopy(p *movePlan) error {
 	switch {
 	case p.target.Exists:

@@ -220,14 +220,14 @@ func (c *shortConn) limit(left *int, transfer func([]byte) (int, error), p []byt
 	return n, err
 }
 
-// TestAMoveSurvivesAKillAtEveryStep ends the command in each of its connections. Whatever command
-// comes next must find all files.
+// TestAMoveSurvivesAKillAtEveryStep kills the command during each of its connections in turn.
+// Whichever command runs next must find all the files.
 func TestAMoveSurvivesAKillAtEveryStep(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		copies    []string
 		outdated  []string
-		bytes     int // that the fatal connection transfers
+		bytes     int // how much the killed connection transfers first
 		next      string
 		elsewhere bool // the next command runs on another machine
 	}{
@@ -240,7 +240,7 @@ func TestAMoveSurvivesAKillAtEveryStep(t *testing.T) {
 		for fatal, finished := 1, false; !finished; fatal++ {
 			t.Run(fmt.Sprint(c.name, " ", fatal), func(t *testing.T) {
 				h := newMockHosts(t)
-				finished = true // also if this test fails early
+				finished = true // stop the loop even if this subtest fails early
 				for _, host := range c.copies {
 					h.fill(host, volumedir.Record{Created: true})
 				}
@@ -287,7 +287,8 @@ func TestAMoveIncludesChangesUntilTheSourceIsRetired(t *testing.T) {
 	h, l := filledHosts(t)
 	var want string
 	l.checkUnused = func(context.Context, model.Volume) error {
-		if retired := h.retired("box"); len(retired) > 0 { // a short job has run during the first pass
+		// Simulate a short job that changed the volume during the first copy.
+		if retired := h.retired("box"); len(retired) > 0 {
 			h.check(os.RemoveAll(retired[0]+"/run"), os.Chmod(retired[0]+"/log \xff", 0o400))
 			h.write(retired[0]+"/empty/next", "next")
 			want = h.contents(retired[0])

@@ -8,9 +8,9 @@ import (
 	"rcd/wire"
 )
 
-// checkNoUsers refuses to move a volume, whose Dir is expanded, while a job or service refers to it,
-// because a job's specification contains the location of its volumes. It warns of the stopped
-// services that are not in mentioned, and adds them.
+// checkNoUsers refuses to move a volume while a job or an active service refers to it, because a
+// job's specification contains the location of its volumes. v.Dir must be expanded. Stopped and
+// failed services only cause a warning, and mentioned tracks them so that each is reported once.
 func (s *Session) checkNoUsers(ctx context.Context, v model.Volume, mentioned map[string]bool) error {
 	all, err := s.usesOf(ctx, v)
 	if err != nil {
