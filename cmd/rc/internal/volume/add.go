@@ -33,21 +33,24 @@ type AddOptions struct {
 	Writable bool
 	// Attach is the location of an existing volume, as HOST:DIR.
 	Attach string
-	// Shared names the location in .rc.yaml. Convert moves it from there to the checkout's state.
+	// Shared writes the volume's location into .rc.yaml. Convert does the opposite: it moves the
+	// location from .rc.yaml into the checkout's state.
 	Shared, Convert bool
 	// From is the job whose results win conflicts. Jobs that it did not continue are ignored.
 	From      string
 	NoResults bool
 
-	all bool // see AddAll
+	all bool // set by AddAll
 }
 
 // adder is one run of rc volume add.
 type adder struct {
 	*Session
 	AddOptions
-	entry     project.VolumeEntry // with its location, even if it is declared
-	declared  bool                // the location goes into the checkout's state, not into the file
+	// entry is the volume to add. It includes the location, even if .rc.yaml will only declare the
+	// volume.
+	entry     project.VolumeEntry
+	declared  bool // the location goes into the checkout's state, not into the file
 	role      volumestate.Role
 	inFile    *model.Volume // the file's entry before this command, or nil
 	listed    *model.Volume // the location before this command, or nil
@@ -55,8 +58,8 @@ type adder struct {
 	dir       string        // entry.Dir with {user} expanded
 	local     string        // the absolute local path
 	contents  func() (*seed, error)
-	reviewed  bool // see reviewUpload
-	mentioned bool // see attachAdvice
+	reviewed  bool // reviewUpload has confirmed the source
+	mentioned bool // attachAdvice has returned its advice
 
 	// Only for a directory that rc does not manage:
 	survey          dirSurvey // empty unless chooseHosts has asked the hosts
@@ -109,7 +112,7 @@ func (a *adder) commandWith(change func(*AddOptions)) string {
 	change(&o)
 	var flags []string
 	if o.Attach != "" {
-		o.Dir = "" // see chooseAttached
+		o.Dir = "" // chooseAttached may have derived it from --attach
 	}
 	for _, flag := range [][]string{{"--on", strings.Join(o.On, ",")}, {"--dir", o.Dir}, {"--attach", o.Attach}, {"--from", o.From}} {
 		if flag[1] != "" {
@@ -179,8 +182,8 @@ func (a *adder) cannotMountError(ctx context.Context, host string, status fileco
 	return refuse("%s, after: %s", text, command("cp", a.shown(a.entry.Path)+"/", host+":"+status.Path))
 }
 
-// canCopyWhole reports whether rc may suggest rc cp for the whole local directory. That command
-// neither skips credentials nor asks before it follows a tracked link.
+// canCopyWhole reports whether it is safe to suggest rc cp for the whole local directory. Unlike rc
+// volume add, rc cp neither skips credentials nor asks before following a symlink that git tracks.
 func (a *adder) canCopyWhole(ctx context.Context, local *upload) bool {
 	return len(local.skipped) == 0 && worktree.TrackedLink(ctx, a.local) == ""
 }
@@ -213,7 +216,8 @@ func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeSt
 	if !status.Writable && a.entry.Mode == model.VolumeReadWrite {
 		return refuse("%v. "+textfmt.Step+"To only read it: %s", accessError(host, status, "write to"), a.commandWith(func(o *AddOptions) { o.Mode = model.VolumeReadOnly }))
 	}
-	if a.Attach == "" { // another volume is not a copy of the previous one
+	// --attach switches to a different volume, so there is no earlier copy to compare.
+	if a.Attach == "" {
 		if err := a.checkMove(ctx, host); err != nil {
 			return err
 		}
@@ -241,8 +245,8 @@ func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeSt
 	return context.Cause(ctx)
 }
 
-// movesOwnVolume reports whether the entry keeps its directory on a new host, and the project owns
-// that directory on a host that was listed before.
+// movesOwnVolume reports whether the command puts the same directory on a new host, and the project
+// owns that directory on one of the volume's previous hosts.
 func (a *adder) movesOwnVolume(ctx context.Context, to string) bool {
 	if a.listed == nil || !a.isManaged() || a.listed.IsOn(to) {
 		return false
@@ -320,7 +324,8 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	return nil
 }
 
-// reviewUpload confirms the source and reports its credentials, once for all hosts.
+// reviewUpload asks the user to confirm the local directory if necessary, and warns about
+// credentials in it. It does so only once, however many hosts receive the upload.
 func (a *adder) reviewUpload(ctx context.Context, local *upload) error {
 	if a.reviewed {
 		return nil

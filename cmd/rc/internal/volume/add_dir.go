@@ -25,7 +25,8 @@ type dirSurvey struct {
 	unchecked []string
 }
 
-// surveyDir asks hosts for the directory of --dir. Without that flag, the result is empty.
+// surveyDir asks each host whether it has the directory given with --dir. Without that flag, the
+// result is empty.
 func (a *adder) surveyDir(ctx context.Context, hosts []string) (found dirSurvey) {
 	if a.Dir == "" {
 		return found
@@ -43,12 +44,13 @@ func (a *adder) surveyDir(ctx context.Context, hosts []string) (found dirSurvey)
 	return found
 }
 
-// commandOn returns the user's command for other hosts.
+// commandOn returns the user's command with --on set to the given hosts.
 func (a *adder) commandOn(hosts ...[]string) string {
 	return a.commandWith(func(o *AddOptions) { o.On = slices.Sorted(slices.Values(slices.Concat(hosts...))) })
 }
 
-// explainOmittedHosts names the hosts that the volume excludes although the user did not choose any.
+// explainOmittedHosts tells the user which hosts the volume does not include, and why. It does
+// nothing if the user chose the hosts.
 func (a *adder) explainOmittedHosts() {
 	chosenByUser := len(a.On) > 0 || a.Attach != ""
 	if a.Dir == "" || chosenByUser || len(a.entry.Hosts) == 0 {
@@ -67,7 +69,8 @@ func (a *adder) explainOmittedHosts() {
 	}
 }
 
-// warnOfSeparateDirs compares a host's directory with the first host's.
+// warnOfSeparateDirs warns if a host's directory appears to be different from the first host's,
+// which suggests that it is not shared storage.
 func (a *adder) warnOfSeparateDirs(host string, status filecopy.VolumeStatus) {
 	if a.isManaged() || status.Inode == 0 {
 		return
@@ -75,7 +78,8 @@ func (a *adder) warnOfSeparateDirs(host string, status filecopy.VolumeStatus) {
 	if a.first.host == "" {
 		a.first = hostCopy{VolumeStatus: status, host: host}
 	}
-	// Some FUSE file systems number their inodes separately on each host, so this is no error.
+	// This is only a warning, because some FUSE file systems number their inodes separately on each
+	// host.
 	if status.Inode != a.first.Inode {
 		a.Warn(fmt.Sprintf("%s and %s appear to have separate directories named %q, so a job's files depend on its host. "+textfmt.Step+"Use only one: %s",
 			a.first.host, host, a.dir, a.commandOn([]string{a.first.host})))

@@ -19,9 +19,10 @@ import (
 	"rcd/model"
 )
 
-// Clear deletes paths in volumes on all their hosts, or empties volumes. With oldHost, it deletes
-// the copies that a move has left there instead. It checks all paths and asks once before it deletes
-// any. The summary describes what was deleted, even if there is an error.
+// Clear deletes paths in volumes on all their hosts, or empties whole volumes. If oldHost is set,
+// it instead deletes the copies that a move has left on that host. It checks all paths and asks for
+// confirmation once before it deletes anything. The summary describes what was deleted, even if
+// there is an error.
 func (s *Session) Clear(ctx context.Context, typed []string, oldHost string) (summary string, _ error) {
 	all, err := s.deletionsOf(ctx, typed, oldHost)
 	if err != nil {
@@ -38,7 +39,8 @@ func (s *Session) Clear(ctx context.Context, typed []string, oldHost string) (su
 	if err := s.confirmDeletions(ctx, all); err != nil {
 		return "", err
 	}
-	for _, d := range all { // the question may have been open for a long time
+	// Check again, because the user may have taken a long time to confirm.
+	for _, d := range all {
 		if _, err := s.checkDeletion(ctx, d); err != nil {
 			return "", err
 		}
@@ -105,8 +107,8 @@ func (s *Session) locatePath(ctx context.Context, typed string) (v located, belo
 	return v, filepath.ToSlash(below), err
 }
 
-// checkLeft rejects --on unless it names a whole volume, and a host that the checkout no longer uses
-// for it.
+// checkLeft rejects --on unless the path is a whole volume, and the checkout no longer uses oldHost
+// for that volume.
 func (s *Session) checkLeft(ctx context.Context, v located, below, oldHost string) error {
 	all, err := s.locate(ctx)
 	if err != nil {
@@ -134,18 +136,19 @@ func (s *Session) prepareDeletion(ctx context.Context, d *deletion) error {
 	if len(jobs) > 0 {
 		s.Warn(fmt.Sprintf("volume %q is in use by %s, which may still need these files", s.shown(d.entry.Path), s.nameUses(jobs)))
 	}
-	if d.oldHost == "" { // checkOldCopy has found a current copy
+	// For an old host, checkOldCopy has already verified that a current copy exists.
+	if d.oldHost == "" {
 		s.warnOfOnlyCopies(ctx, d)
 	}
 	return context.Cause(ctx)
 }
 
-// warnOfOnlyCopies says which of the files to delete are not on this machine.
+// warnOfOnlyCopies warns if some of the files to delete have no matching copy on this machine.
 func (s *Session) warnOfOnlyCopies(ctx context.Context, d *deletion) {
 	sizes := map[string]int64{}
 	for _, host := range d.entry.Hosts {
 		there, err := s.readCopy(ctx, host, d.dir)
-		if err != nil { // deleting must still be possible
+		if err != nil { // a failed check must not prevent the deletion
 			s.Warn("cannot check which files you have downloaded: " + failure.Text(err))
 			return
 		}
@@ -179,7 +182,7 @@ func isLocalCopy(local string, e filecopy.VolumeEntry) bool {
 	return err == nil && info.Mode().IsRegular() && sameVersion(filecopy.VolumeEntry{Size: info.Size(), Modified: info.ModTime().UnixNano()}, e)
 }
 
-// confirmDeletions asks one question for all deletions.
+// confirmDeletions asks the user to confirm all deletions with a single prompt.
 func (s *Session) confirmDeletions(ctx context.Context, all []*deletion) error {
 	var described, warnings []string
 	for _, d := range all {
@@ -197,7 +200,8 @@ func (s *Session) confirmDeletions(ctx context.Context, all []*deletion) error {
 	if err := s.Confirm("permanently delete " + strings.Join(described, " and ")); err != nil {
 		return err
 	}
-	for _, warning := range warnings { // --yes has skipped the question
+	// Repeat the warnings, because --yes skips the prompt that includes them.
+	for _, warning := range warnings {
 		s.Warn(warning)
 	}
 	return nil
@@ -205,7 +209,8 @@ func (s *Session) confirmDeletions(ctx context.Context, all []*deletion) error {
 
 const sharingWarning = "deleting files in a volume that this checkout "
 
-// confirmSharing makes Confirm name the other users of a volume, until restore is called.
+// confirmSharing makes s.Confirm mention the other checkouts that use a volume, until restore is
+// called.
 func (s *Session) confirmSharing(ctx context.Context, v model.Volume) (restore func(), _ error) {
 	others, err := s.sharing(ctx, v)
 	confirm := s.Confirm
@@ -214,7 +219,8 @@ func (s *Session) confirmSharing(ctx context.Context, v model.Volume) (restore f
 			if err := confirm(action + ", a volume that this checkout " + others); err != nil {
 				return err
 			}
-			s.Warn(sharingWarning + others) // --yes has skipped the question
+			// Repeat the warning, because --yes skips the prompt that includes it.
+			s.Warn(sharingWarning + others)
 			return nil
 		}
 	}

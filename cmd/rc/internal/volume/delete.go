@@ -27,12 +27,13 @@ const useRm = "use rm in a job or on the host"
 
 // deletion is a request to delete files in one volume.
 type deletion struct {
-	// entry is the volume as .rc.yaml lists it, with the hosts on which to delete.
+	// entry is the volume with {user} not expanded. Its Hosts are those on which to delete.
 	entry model.Volume
 	dir   string // entry.Dir, expanded
 	// paths are clean paths in the volume, or "." for everything. None contains another.
 	paths []string
-	// oldHost is set to delete the volume's directory too, on a host that the volume has left.
+	// oldHost is set when deleting the copy on a host that the volume has left. The volume's
+	// directory itself is then removed too.
 	oldHost string
 }
 
@@ -53,7 +54,8 @@ func isAtOrBelow(name, dir string) bool { return dir == "." || model.Volume{Path
 // volume returns the volume with its Dir expanded.
 func (d *deletion) volume() model.Volume { return model.Volume{Hosts: d.entry.Hosts, Dir: d.dir} }
 
-// describe names some of the deletion's paths. It omits none, because the user confirms them.
+// describe formats paths, a nonempty subset of d.paths, for a message. It never abbreviates the
+// list, because the user must see everything that they confirm.
 func (d *deletion) describe(paths []string) string {
 	if paths[0] == "." {
 		return "everything in " + d.volume().Location()
@@ -116,7 +118,9 @@ func (s *Session) deletePath(ctx context.Context, d *deletion, below string) (fo
 	if err := fetch.KeepLocalCopies(d.dir, below); err != nil {
 		return false, err
 	}
-	defer func() { _ = fetch.KeepLocalCopies(d.dir, below) }() // the first call covers all earlier fetches
+	// Call it again afterward for fetches that overlap the deletion. Ignore that error, because the
+	// first call protects all earlier fetches.
+	defer func() { _ = fetch.KeepLocalCopies(d.dir, below) }()
 	for _, host := range d.entry.Hosts {
 		err := s.Cluster.Client.AuditVolumeClearing(ctx, host, wire.VolumeClearing{Submitter: s.Submitter, Dir: d.dir, Path: below})
 		if err != nil && !isOldController(err) && ctx.Err() == nil {

@@ -66,7 +66,7 @@ func TestAProjectOwnsOnlyTheVolumesThatItCreates(t *testing.T) {
 	check("wolves", out, "far", true)
 	check("other/cats", out, "far", false)
 
-	// A claim follows the volume to its new host.
+	// Ownership follows the volume to its new host.
 	move := func(c *volumestate.Copies) { c.MoveTo([]string{"far"}, []string{"new"}) }
 	if err := store.UpdateCopies(t.Context(), store.Expand(out).Dir, move); err != nil {
 		t.Fatal(err)

@@ -58,13 +58,15 @@ func (a *adder) chooseEntry(ctx context.Context) error {
 	return a.checkMountPoint(ctx)
 }
 
-// isComplete reports whether the previous location may hold more than an interrupted upload.
+// isComplete reports whether the volume's existing location, a.listed, may contain a complete
+// volume. It is false only if the location was reserved for an upload that never finished.
 func (a *adder) isComplete() bool {
 	copies, err := a.store.Copies(a.store.Expand(*a.listed).Dir)
 	return err != nil || !a.declared || !job.IsOwnDir(a.listed.Dir) || len(copies.Hosts) > 0
 }
 
-// readEntry starts from what .rc.yaml and the checkout's state say about the mount point.
+// readEntry initializes the adder from what .rc.yaml and the checkout's state record for the mount
+// point.
 func (a *adder) readEntry(ctx context.Context) error {
 	entry := project.VolumeEntry{Profile: a.Profile, Volume: volumeentry.Declare(model.Volume{})}
 	entry.Path = path.Clean(volumeentry.MountPoint(a.File.Root, a.File.Here, a.Path))
@@ -76,7 +78,8 @@ func (a *adder) readEntry(ctx context.Context) error {
 		entry = a.File.Entries[at]
 		a.inFile = new(entry.Volume)
 	}
-	// Without an entry, a location can remain from another branch or an interrupted command.
+	// Even if .rc.yaml has no entry, the state may have a location from another branch or an
+	// interrupted command.
 	v, err := a.locateEntry(ctx, entry)
 	if err != nil {
 		return err
@@ -95,7 +98,9 @@ func (a *adder) readEntry(ctx context.Context) error {
 	a.entry = project.VolumeEntry{Volume: v.current(), Profile: cmp.Or(a.Profile, entry.Profile)}
 	a.declared = !a.Shared && (v.declared || a.Convert || a.Attach != "")
 	if a.Convert && job.IsOwnDir(a.entry.Dir) && len(v.copies.Hosts) > 0 {
-		if !slices.ContainsFunc(v.copies.Hosts, v.IsOn) { // converting would redirect the other checkout
+		// The recorded hosts come from another checkout, which converting would redirect to this
+		// entry's hosts.
+		if !slices.ContainsFunc(v.copies.Hosts, v.IsOn) {
 			current := model.Volume{Hosts: v.copies.Hosts, Dir: v.Dir}.Location()
 			return refuse("%s lists %s, but another checkout or branch uses that volume at %s. "+textfmt.Step+"Use that copy: %s",
 				a.File.Name, v.Location(), current, a.volumeCommand("add", entry.Path, "--attach", current))
@@ -109,7 +114,8 @@ func (a *adder) readEntry(ctx context.Context) error {
 	return nil
 }
 
-// chooseDir sets the directory, unless the volume keeps its own.
+// chooseDir sets the volume's directory on the hosts. An existing volume keeps its directory,
+// unless the user passes --attach or --dir.
 func (a *adder) chooseDir(ctx context.Context) error {
 	switch {
 	case a.Attach != "":
@@ -144,8 +150,9 @@ func (a *adder) chooseAttached(ctx context.Context) error {
 		a.Dir = v.Dir
 		return nil
 	}
-	// This machine's record wins while it is true, because the command may be old or name only one
-	// of several copies. Otherwise, the volume has been moved from another machine.
+	// Prefer the hosts that this machine has recorded, because the --attach value may be outdated
+	// or name only one of several copies. If a recorded host no longer has the volume, it was moved
+	// from another machine, so use the hosts from --attach.
 	dir := a.store.Expand(v).Dir
 	copies, err := a.store.Copies(dir)
 	if err != nil || len(copies.Hosts) == 0 {
@@ -171,9 +178,9 @@ func (a *adder) namesSomeListedHosts() bool {
 	return sameVolume && !slices.ContainsFunc(a.On, func(host string) bool { return !a.listed.IsOn(host) })
 }
 
-// sharedDir returns the directory for a new entry that names one, which is the same in every clone.
-// The hash keeps unrelated projects with the same name apart, including for a colleague who clones
-// both and runs a job without rc volume add.
+// sharedDir returns the directory for a new shared entry, which names its directory in .rc.yaml.
+// The result is the same in every clone. The hash separates unrelated projects with the same name,
+// even for a colleague who clones both and runs a job without rc volume add.
 func sharedDir(projectName, identity, mountPoint string) string {
 	return path.Join(volumedir.Parent, model.VolumeUser, volumeentry.DirName(projectName)+volumeentry.HashSuffix(identity), volumeentry.VolumeName(mountPoint))
 }
@@ -295,8 +302,11 @@ func (a *adder) checkEntry(ctx context.Context) error {
 			return a.lostHostError(ctx, refuse("%v", err), a.On[0], a.commandWith(func(*AddOptions) {}))
 		case a.listed == nil:
 			return refuse("%v", err)
-		case !a.isStranded(*a.listed): // otherwise, the error's advice to move volumes cannot work
-			a.Warn("jobs cannot start yet: " + err.Error()) // a project moves one volume at a time
+		// Warn only if the volume has a reachable host. Otherwise, the error's advice to move
+		// volumes cannot work.
+		case !a.isStranded(*a.listed):
+			// This is not an error, because a project may move its volumes one at a time.
+			a.Warn("jobs cannot start yet: " + err.Error())
 		}
 	}
 	written := a.entry
@@ -306,7 +316,8 @@ func (a *adder) checkEntry(ctx context.Context) error {
 	return a.File.Check(written)
 }
 
-// checkNotLeft refuses a host from which the directory was moved, because jobs would follow the move.
+// checkNotLeft refuses a host that the volume has been moved away from. Jobs would be redirected to
+// the new host, and would never use this copy.
 func (a *adder) checkNotLeft() error {
 	if a.recordsHosts() {
 		return nil

@@ -109,7 +109,8 @@ func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy
 			newer++
 		}
 	}
-	if differs && a.isManaged() { // unlike rc cp, a sync asks first, and keeps checkpoints whole
+	// Suggest a sync rather than rc cp, because a sync asks first and keeps checkpoints whole.
+	if differs && a.isManaged() {
 		text := "your local files differ. " + textfmt.Step + "To update the volume: "
 		if newer > 0 && a.entry.Mode == model.VolumeOutputs {
 			text = fmt.Sprintf("the volume has %s. "+textfmt.Step+"To discard that work and use your older files: ", textfmt.Count(newer, "newer file"))

@@ -16,13 +16,14 @@ import (
 	"rcd/wire"
 )
 
-// This file lists the volumes that hosts store, whichever project they belong to. It needs no File.
+// This file lists the volumes that hosts store, whichever project they belong to. It works without
+// a project, so Session.File may be nil.
 
-// StoredRow is a volume's directory on a host. Without a StoredVolume, it stands for the volumes
-// that the host could not list.
+// StoredRow is a volume's directory on a host. A row with a nil StoredVolume is a placeholder for
+// any volumes that the host could not list.
 type StoredRow struct {
 	Host string `json:"host"`
-	// State is that of the volume, or Unknown.
+	// State is the volume's state, or Unknown for a placeholder row.
 	State string `json:"state"`
 	*wire.StoredVolume
 	// SharedWith are the other hosts that list the same directory, as with homes on NFS.
@@ -39,7 +40,8 @@ func (r StoredRow) isAmong(rows []StoredRow) bool {
 	return slices.ContainsFunc(rows, func(other StoredRow) bool { return other.StoredVolume == r.StoredVolume })
 }
 
-// isSameDirectory reports whether two hosts probably list one directory in a shared home.
+// isSameDirectory reports whether two rows probably describe the same directory, which their hosts
+// share, for example in a home directory on NFS.
 func (r StoredRow) isSameDirectory(other StoredRow) bool {
 	return r.Dir == other.Dir && r.Inode == other.Inode
 }
@@ -62,7 +64,7 @@ func markShared(rows []StoredRow) {
 	}
 }
 
-// hostsText lists the first hosts, because hundreds can share a home.
+// hostsText lists only the first few hosts, because hundreds can share a home directory.
 func hostsText(hosts []string) string {
 	const maxShown = 3
 	if len(hosts) > maxShown {

@@ -88,8 +88,9 @@ func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
 	return rows, scans.Wait()
 }
 
-// measure returns the status and size of a copy. A host of 0.9.0 reports a half-synced copy only to a
-// move, and does not say whether the sync is still running.
+// measure returns the status and size of a copy. A host that runs 0.9.0 omits the sync state from
+// the status, so measure requests it with filecopy.TraceVolume, as a move does. Such a host cannot
+// tell whether an unfinished sync is still running, so it counts as interrupted.
 func (s *Session) measure(ctx context.Context, host, dir string) (filecopy.VolumeStatus, error) {
 	status, err := s.inspect(ctx, host, dir, filecopy.VolumeQuery{Count: true})
 	if err != nil || !status.Created || status.Sync != filecopy.SyncUnreported {
@@ -100,7 +101,8 @@ func (s *Session) measure(ctx context.Context, host, dir string) (filecopy.Volum
 		if traced.Trace.Syncing {
 			status.Sync = filecopy.SyncInterrupted
 		}
-		if errors.Is(err, filecopy.ErrOldHost) { // it cannot sync either
+		// A host this old does not support syncing either.
+		if errors.Is(err, filecopy.ErrOldHost) {
 			return nil
 		}
 		return err

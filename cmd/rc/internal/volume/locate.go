@@ -19,8 +19,10 @@ import (
 type located struct {
 	// Volume has its Dir expanded. Its Hosts include those whose copy is outdated.
 	model.Volume
-	entry    project.VolumeEntry // as in .rc.yaml, with the checkout's location if it is declared
-	declared bool                // .rc.yaml names no directory
+	// entry is the entry in .rc.yaml. If that only declares the volume, the checkout's location is
+	// filled in.
+	entry    project.VolumeEntry
+	declared bool // .rc.yaml names no directory
 	copies   volumestate.Copies
 }
 
@@ -38,7 +40,7 @@ func (s *Session) notAddedError(ctx context.Context, v located) error {
 	return s.Cluster.NotAddedError(ctx, s.store, s.File.SourceOf(v.entry).Slot)
 }
 
-// state returns the user's volume state.
+// state returns the user's volume state. The first call opens it and sets s.store.
 func (s *Session) state(ctx context.Context) (_ *volumestate.Store, err error) {
 	if s.store == nil {
 		s.store, err = s.Cluster.VolumeState(ctx, s.Submitter)
@@ -78,7 +80,8 @@ func (s *Session) locate(ctx context.Context, typed ...string) (all []located, _
 	return all, nil
 }
 
-// locateEntry also succeeds for a volume without a location; see isPlaced.
+// locateEntry returns the current location of an entry's volume. It also succeeds if the checkout
+// has no location for the volume; see isPlaced.
 func (s *Session) locateEntry(ctx context.Context, entry project.VolumeEntry) (located, error) {
 	store, err := s.state(ctx)
 	if err != nil {

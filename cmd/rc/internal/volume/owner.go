@@ -19,13 +19,14 @@ import (
 // This file decides whether a volume belongs to this checkout. A host only records which user
 // created a directory, and an entry in .rc.yaml can name any of that user's volumes.
 
-// slotOf returns the slot of a mount point in the defaults.
+// slotOf returns the slot for a volume's mount point outside any profile.
 func (s *Session) slotOf(v model.Volume) volumestate.Slot {
 	return s.File.SourceOf(project.VolumeEntry{Volume: v}).Slot
 }
 
 // noteEntry records the checkout's role for an entry that names a directory. It ignores errors, so
-// that such entries also work without a writable home: owns then relies on the directory's name.
+// that such entries also work without a writable home directory. In that case, owns relies on the
+// directory's name.
 func (s *Session) noteEntry(ctx context.Context, v model.Volume, role volumestate.Role) {
 	if store, err := s.state(ctx); err == nil {
 		_ = store.UpdateCheckout(ctx, s.File.Checkout, func(c *volumestate.Checkout) { c.NoteEntry(s.slotOf(v), v, role) })
@@ -38,9 +39,9 @@ func (s *Session) claim(ctx context.Context, v model.Volume, host string) {
 	s.noteEntry(ctx, v, volumestate.Created)
 }
 
-// owns reports whether the checkout may delete files in a volume, whose Dir is not expanded. That
-// requires that the checkout has created or attached it for this mount point, or that it has the
-// directory that rc volume add --shared chooses.
+// owns reports whether the checkout may delete files in a volume. v.Dir must not be expanded.
+// Either the checkout must have created or attached the volume for this mount point, or the
+// volume's directory must be the one that rc volume add --shared would choose.
 func (s *Session) owns(ctx context.Context, v model.Volume, host string) bool {
 	name, identity := worktree.Identity(ctx, s.File.Root)
 	beforeFirstCommit := sharedDir(filepath.Base(s.File.Root), s.File.Root, v.Path)
@@ -102,8 +103,9 @@ func (s *Session) sharing(ctx context.Context, v model.Volume) (string, error) {
 	return "", nil
 }
 
-// checkRegistered refuses one of the user's own volumes if its host has no record of it. The host's
-// records are outside rc-volumes and belong to real paths, so a restore or a new disk loses them.
+// checkRegistered refuses one of the user's own volumes if its host has no record of it. The host
+// keeps its records outside the rc-volumes directory and indexes them by resolved path, so
+// restoring the volume from a backup or moving it to a new disk loses its record.
 func (s *Session) checkRegistered(entry model.Volume, host string, status filecopy.VolumeStatus) error {
 	if !status.Exists || status.Added || !job.IsOwnDir(entry.Dir) {
 		return nil

@@ -18,8 +18,8 @@ import (
 
 // This file records where rc volume add has put a volume: in the checkout's state, or in .rc.yaml.
 
-// AddAll sets up the volumes that a job with the session's profile would use, and returns a summary.
-// o.On places those that do not exist yet, and the others must already be on its hosts.
+// AddAll sets up the volumes that a job with the session's profile would use, and returns a
+// summary. o.On chooses the hosts for new volumes. Existing volumes must already be on those hosts.
 func (s *Session) AddAll(ctx context.Context, o AddOptions) (string, error) {
 	var summaries []string
 	selected := s.Profile
@@ -86,8 +86,8 @@ func (a *adder) place(ctx context.Context) error {
 	})
 }
 
-// record stores the volume's location, and reports whether .rc.yaml changed. The file comes last, so
-// that an interrupted conversion leaves a working entry.
+// record stores the volume's location, and reports whether .rc.yaml changed. It writes .rc.yaml
+// last, so that an interrupted --convert leaves a working entry.
 func (a *adder) record(ctx context.Context) (changed bool, _ error) {
 	if err := a.recordHosts(ctx); err != nil {
 		return false, err
@@ -101,7 +101,9 @@ func (a *adder) record(ctx context.Context) (changed bool, _ error) {
 		return a.File.Set(ctx, written)
 	}
 	if named := a.inFile; named != nil && named.Dir == written.Dir && !a.relocates() && !a.Shared {
-		written.Hosts = named.Hosts // a move is personal, so only --shared writes it into the file
+		// A move affects only this user's copy, so keep the hosts in .rc.yaml unless --shared is
+		// set.
+		written.Hosts = named.Hosts
 	}
 	a.noteEntry(ctx, written.Volume, a.role)
 	return a.File.Set(ctx, written)
@@ -112,8 +114,9 @@ func (a *adder) relocates() bool {
 	return a.listed != nil && a.listed.Location() != a.entry.Location()
 }
 
-// recordsHosts reports whether the command determines the hosts that all of this machine's checkouts
-// and branches use for the directory. An unchanged entry that names it does not, because it may be old.
+// recordsHosts reports whether the command should record the volume's hosts for all checkouts and
+// branches on this machine. It should not if it only repeats an entry that names a directory in
+// .rc.yaml, because that entry may be outdated.
 func (a *adder) recordsHosts() bool {
 	moves := a.relocates() && a.listed.Dir == a.entry.Dir
 	return job.IsOwnDir(a.entry.Dir) && (moves || a.declared || a.Attach != "")
@@ -130,9 +133,9 @@ func (a *adder) recordHosts(ctx context.Context) error {
 	return a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) { c.MoveTo(before, a.entry.Hosts) })
 }
 
-// attachAdvice returns, once, the commands with which the checkout could use an existing volume in
-// place of a new one. A script that adds volumes in each new clone would otherwise upload its data
-// again without notice.
+// attachAdvice returns the commands that would attach an existing volume instead of creating a new
+// one. Later calls return nil. Without this advice, a script that adds volumes in each new clone
+// would silently upload the same data again.
 func (a *adder) attachAdvice(ctx context.Context, host string) []string {
 	if a.listed != nil || !a.declared || a.mentioned {
 		return nil
@@ -200,7 +203,8 @@ func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
 	if err := fetch.KeepLocalCopies(v.Dir, "."); err != nil {
 		return "", err
 	}
-	// A location can remain from a branch that declares the volume.
+	// Do this even for an entry that names a directory, because the state may have a location from
+	// a branch that only declares the volume.
 	if err := s.store.UpdateCheckout(ctx, slot.Checkout, func(c *volumestate.Checkout) { c.Forget(slot) }); err != nil {
 		return "", err
 	}

@@ -39,7 +39,8 @@ func TestForgettingAVolumeNeedsNoHost(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if strings.Contains(entry, "=") { // only an edit of the committed file is confirmed
+		// Forget asks for confirmation only if it edits the committed file.
+		if strings.Contains(entry, "=") {
 			if _, err := s.Forget(t.Context(), "out"); !errors.Is(err, declined) {
 				t.Errorf("%s: got %v, want a question", entry, err)
 			}

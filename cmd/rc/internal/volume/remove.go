@@ -33,7 +33,8 @@ func ParseLocation(typed string) (model.Volume, bool) {
 }
 
 // DeleteLocation deletes a directory that ListAll lists, and returns a summary. account can be ""
-// unless several accounts of a host have the directory. It needs no File.
+// unless several accounts on a host have the directory. It works without a project, so s.File may
+// be nil.
 func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account string) (_ string, err error) {
 	if v.Dir, err = s.dirOf(ctx, v); err != nil {
 		return "", err
@@ -81,8 +82,8 @@ func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account st
 	return "deleted " + v.Location(), s.dropCopies(ctx, v)
 }
 
-// isNamedBy reports whether deleting a directory includes r, which a move or an interrupted deletion
-// may have renamed.
+// isNamedBy reports whether a request to delete the named directory covers r. Their paths can
+// differ, because a move or an interrupted deletion renames the directory.
 func (r StoredRow) isNamedBy(named volumedir.Stored) bool {
 	switch {
 	case r.Dir == named.Dir:
@@ -94,7 +95,8 @@ func (r StoredRow) isNamedBy(named volumedir.Stored) bool {
 }
 
 // checkNotOnlySource refuses to delete the source of an unfinished move unless another current copy
-// remains, because its name suggests that it is a leftover. state must have been called.
+// remains. The source has been renamed like a retired copy, so the user may mistake it for a
+// leftover. s.state must have been called.
 func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error {
 	copies, err := s.store.Copies(r.VolumeDir)
 	if err != nil {
@@ -118,8 +120,9 @@ func (r StoredRow) isCurrent() bool {
 	return r.State == wire.VolumeLive || r.State == wire.VolumeMoving
 }
 
-// checkNotShared refuses to delete a volume if a host that the user has not named has, or may have, the
-// same directory. r then looks like a spare copy, but is the only one. state must have been called.
+// checkNotShared refuses to delete r if a host that the user has not named shares, or may share,
+// the same directory. r would look like a spare copy, although it is the only one. s.state must
+// have been called.
 func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string, all []StoredRow) error {
 	if others := slices.DeleteFunc(slices.Clone(r.SharedWith), named.IsOn); len(others) > 0 {
 		named.Hosts = slices.Sorted(slices.Values(slices.Concat(named.Hosts, others)))
@@ -143,8 +146,9 @@ func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string
 	return nil
 }
 
-// mayHide reports whether r stands for an incomplete listing that omits dir, although the host is known
-// to use it. hosts are the volume's hosts according to this machine.
+// mayHide reports whether r is the placeholder for a host's incomplete listing, and dir is missing
+// from that listing although the host is known to use it. hosts are the volume's hosts according to
+// this machine's records.
 func (r StoredRow) mayHide(dir string, hosts []string, all []StoredRow) bool {
 	isListed := func(other StoredRow) bool {
 		return other.Host == r.Host && other.StoredVolume != nil && other.Dir == dir
@@ -155,7 +159,8 @@ func (r StoredRow) mayHide(dir string, hosts []string, all []StoredRow) bool {
 	return slices.Contains(hosts, r.Host) || slices.ContainsFunc(r.recorded, func(v wire.RecordedVolume) bool { return v.Dir == dir })
 }
 
-// dropCopies keeps new jobs away from the hosts of v, if the volume has other copies.
+// dropCopies records that the hosts of v no longer have the volume, so that new jobs use its
+// remaining copies. It does nothing if no copy remains.
 func (s *Session) dropCopies(ctx context.Context, v model.Volume) error {
 	store, err := s.state(ctx)
 	if err != nil {
@@ -203,7 +208,8 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 		}
 		doomed = append(doomed, rows...)
 	}
-	// This also finds what the listing omits, such as a link or another user's directory.
+	// This also detects directories that the listing omits, such as a symlink or another user's
+	// directory.
 	hosts, err := s.deletableHosts(ctx, &deletion{entry: v.current(), dir: v.Dir, paths: []string{"."}})
 	if errors.Is(err, errUnknownHost) {
 		return "", fmt.Errorf("%w. %s", err, forget)
@@ -244,8 +250,8 @@ func (s *Session) noteOtherCopies(dir string, deleted, all []StoredRow) {
 	}
 }
 
-// forgetDeleted removes the checkout's location. An entry that names a directory stays in .rc.yaml,
-// because the same entry gives each user another volume.
+// forgetDeleted removes the checkout's location for a deleted volume. An entry that names a
+// directory stays in .rc.yaml, because other users have their own volumes under the same entry.
 func (s *Session) forgetDeleted(ctx context.Context, v located) error {
 	slot := s.File.SourceOf(v.entry).Slot
 	if v.declared {
@@ -304,7 +310,7 @@ func (s *Session) deleteStored(ctx context.Context, doomed, all []StoredRow) err
 	return nil
 }
 
-// describeDoomed says what deleting r loses.
+// describeDoomed describes r for the confirmation prompt, including whether another copy remains.
 func (s *Session) describeDoomed(r StoredRow, doomed, all []StoredRow) string {
 	facts := []string{r.State}
 	if r.Owner != s.Submitter {
@@ -314,7 +320,8 @@ func (s *Session) describeDoomed(r StoredRow, doomed, all []StoredRow) string {
 		facts = append(facts, sizeText(r.StoredVolume))
 	}
 	facts = append(facts, "last used "+lastUseText(r.StoredVolume))
-	if s.File == nil && r.isCurrent() { // within a project, confirmSharing names the others
+	// Within a project, confirmSharing already lists the other checkouts.
+	if s.File == nil && r.isCurrent() {
 		facts = append(facts, s.checkoutsUsing(r.VolumeDir)...)
 	}
 	if len(r.SharedWith) > 0 {
@@ -350,13 +357,15 @@ func (s *Session) checkoutsUsing(dir string) (facts []string) {
 	return facts
 }
 
-// deleteOnHost returns when the host has deleted a directory.
+// deleteOnHost asks a host to delete a directory, and waits until it has finished.
 func (s *Session) deleteOnHost(ctx context.Context, r StoredRow) error {
 	if r.isCurrent() {
 		if err := fetch.KeepLocalCopies(r.VolumeDir, "."); err != nil {
 			return err
 		}
-		defer func() { _ = fetch.KeepLocalCopies(r.VolumeDir, ".") }() // the first call covers all earlier fetches
+		// Call it again afterward for fetches that overlap the deletion. Ignore that error, because
+		// the first call protects all earlier fetches.
+		defer func() { _ = fetch.KeepLocalCopies(r.VolumeDir, ".") }()
 	}
 	for first := true; ; first = false {
 		deletion, err := s.Cluster.Client.DeleteVolume(ctx, r.Host, wire.DeleteVolumeRequest{Submitter: s.Submitter, Dir: r.Dir, Account: r.Account})

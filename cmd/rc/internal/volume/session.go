@@ -38,7 +38,7 @@ type Session struct {
 	Confirm func(action string) error
 
 	hosts []wire.Host
-	store *volumestate.Store // see state
+	store *volumestate.Store // nil until the state method is called
 }
 
 var (
@@ -109,11 +109,12 @@ func (s *Session) onHost(ctx context.Context, host string, operation func(io.Rea
 	return fmt.Errorf("%s: %w", host, err)
 }
 
-// hostPoll is how often a query that takes long checks whether its host is still reachable.
+// hostPoll is how often a slow query checks whether its host is still reachable.
 const hostPoll = 3 * time.Second
 
-// whileReachable runs a query until the cluster reports that its host is unreachable. An upload is
-// worth waiting minutes for a host that has lost power or its network, but a query is not.
+// whileReachable runs a query, and cancels it if the cluster reports that its host is unreachable.
+// Otherwise, the query would wait minutes for a host that has lost power or its network, which is
+// worthwhile only for an upload.
 func (s *Session) whileReachable(ctx context.Context, host string, query func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup

@@ -40,7 +40,7 @@ type syncer struct {
 type hostPlan struct {
 	host string
 	filecopy.SyncPlan
-	loss filecopy.SyncLoss // from the plan, or else estimated
+	loss filecopy.SyncLoss // reported by the host, or estimated for an older host
 }
 
 // Sync applies local changes to every copy of the volumes. It returns a summary, and the copies that
@@ -101,7 +101,8 @@ func (s *Session) firstError(ctx context.Context, first, second error) error {
 	return cmp.Or(first, second)
 }
 
-// dataVolumes returns the volumes to sync. It refuses an unsuitable one only if the user has named it.
+// dataVolumes returns the volumes to sync. A volume that cannot be synced is an error if the user
+// has named it, and is skipped otherwise.
 func (s *Session) dataVolumes(ctx context.Context, typed []string) (data []located, _ error) {
 	all, err := s.locate(ctx, typed...)
 	if err != nil {
@@ -174,8 +175,9 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 	return y.checkForce()
 }
 
-// planOn asks a host what a sync would change. A host of 0.9.0 neither measures the loss nor keeps the
-// files that replace a link, so the client works both out from a listing.
+// planOn asks a host what a sync would change. A host that runs 0.9.0 does not report how much data
+// would be lost, and would not preserve files that have replaced an uploaded symlink. For such a
+// host, planOn lists the volume to estimate the loss, and refuses the sync if there are such files.
 func (y *syncer) planOn(ctx context.Context, host string) (p hostPlan, err error) {
 	p.host = host
 	err = y.whileReachable(ctx, host, func(ctx context.Context) (err error) {
@@ -233,7 +235,8 @@ func (y *syncer) transfer(ctx context.Context, host string, how filecopy.SyncOpt
 	return plan, sent, tooOld, err
 }
 
-// syncOn carries out an approved plan on a host. Without one, it only returns the plan.
+// syncOn carries out an approved plan on a host. If approved is nil, it changes nothing and returns
+// the host's plan.
 func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
 	how := filecopy.SyncOptions{Restore: y.Force, NoDelete: y.NoDelete, Approved: approved}
 	plan, sent, tooOld, err := y.transfer(ctx, host, how)
@@ -243,8 +246,9 @@ func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.Syn
 	return plan, sent, err
 }
 
-// refuseOldHost explains how to update the volume by hand. One old host stops the whole sync, so the
-// command covers every copy. FILE is on both sides so that a nested file keeps its directory.
+// refuseOldHost returns an error that explains how to update the volume manually. One old host
+// stops the whole sync, so the suggested command covers every copy. The placeholder FILE appears in
+// both source and destination, so that a nested file keeps its directory.
 func (y *syncer) refuseOldHost(old, purpose string) error {
 	var copies []string
 	for _, host := range y.hostsOf(y.volume.Volume) {
@@ -254,7 +258,8 @@ func (y *syncer) refuseOldHost(old, purpose string) error {
 		old, purpose, strings.Join(copies, " && "))
 }
 
-// apply syncs all reachable copies. New jobs avoid the others, and those on which it fails.
+// apply syncs all reachable copies. Unreachable copies, and those on which the sync fails, stay
+// recorded as outdated, so that new jobs avoid them.
 func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed error) {
 	v := y.volume
 	store, err := y.state(ctx)
@@ -267,7 +272,9 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 			outdated = append(outdated, p.host)
 		}
 	}
-	if len(outdated) > len(y.missed) { // an entry on an older branch can omit some copies
+	// If the sync changes anything, also mark the known copies that this entry omits, as an entry
+	// on an older branch can.
+	if len(outdated) > len(y.missed) {
 		outdated = append(outdated, slices.DeleteFunc(slices.Clone(v.copies.Hosts), v.IsOn)...)
 	}
 	err = store.UpdateCopies(ctx, v.Dir, func(c *volumestate.Copies) {

@@ -155,7 +155,8 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 		for _, name := range plan.Unfinished {
 			unfinished = append(unfinished, string(name))
 		}
-		// A job that cannot start knows only the volume's name, and suggests syncing that.
+		// A job that is blocked by an interrupted sync suggests syncing the whole volume, because
+		// it does not know the paths. In that case, sync only the unfinished paths.
 		if len(unfinished) > 0 && slices.Equal(y.paths, []string{"."}) && !slices.Equal(y.paths, unfinished) {
 			y.Note("finishing the interrupted sync of " + strings.Join(y.typed(unfinished), ", "))
 			y.paths, y.plans = unfinished, nil
@@ -168,7 +169,8 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 		if err := y.checkPathsExist(unfinished); err != nil {
 			return err
 		}
-		// The host rejects the plan if a job writes after it was made, so this listing misses nothing.
+		// Changes after this listing cannot go unnoticed, because the host rejects the plan if a
+		// job has written to the volume since the plan was made.
 		there, err := y.readCopy(ctx, host, y.volume.Dir)
 		if err != nil {
 			return err
@@ -185,7 +187,8 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 	return nil
 }
 
-// checkPathsExist refuses a path that cannot be uploaded, unless an interrupted sync requires it.
+// checkPathsExist refuses a path that is missing locally or excluded from uploads, unless an
+// interrupted sync needs that path to finish.
 func (y *outputSyncer) checkPathsExist(unfinished []string) error {
 	for _, name := range y.paths {
 		_, exists := y.files[name]
@@ -201,7 +204,8 @@ func (y *outputSyncer) checkPathsExist(unfinished []string) error {
 	return nil
 }
 
-// differs reports whether the host lacks the local version of a file. Windows stores times less precisely.
+// differs reports whether the host lacks the local version of a file. It ignores time differences
+// below a microsecond, because Windows stores times less precisely.
 func differs(local, there filecopy.VolumeEntry) bool {
 	if local.Target != "" {
 		return local.Target != there.Target
@@ -275,7 +279,7 @@ func (y *outputSyncer) warnOfMixtures(there hostCopy) {
 	}
 }
 
-// confirmPaths shows the plans, and asks.
+// confirmPaths shows the plans, and asks for confirmation if they change anything.
 func (y *outputSyncer) confirmPaths(ctx context.Context) error {
 	var hosts []string
 	var replaced, deleted filecopy.SyncFiles
@@ -310,7 +314,7 @@ func (y *outputSyncer) confirmPaths(ctx context.Context) error {
 	if err := y.Confirm(strings.Join(slices.Insert(effects, 0, action), ", and ")); err != nil {
 		return err
 	}
-	after, err := y.checkJobs(ctx, hosts) // a job may have started during the question
+	after, err := y.checkJobs(ctx, hosts) // a job may have started during the prompt
 	if y.nameUses(after.inState(wire.UseRunning)) != y.nameUses(before.inState(wire.UseRunning)) {
 		y.warnOfJobs(after, hosts)
 	}
@@ -319,8 +323,8 @@ func (y *outputSyncer) confirmPaths(ctx context.Context) error {
 
 func fewerFiles(a, b filecopy.SyncFiles) int { return a.Count - b.Count }
 
-// checkJobs returns the volume's users. It requires --force if a job is running, because that job could
-// read a mix of two checkpoints, or write one.
+// checkJobs returns the jobs and services that use the volume. It requires --force if a job is
+// running, because that job could read or write a mix of two checkpoints.
 func (y *outputSyncer) checkJobs(ctx context.Context, hosts []string) (uses, error) {
 	all, err := y.usesOf(ctx, y.volume.Volume)
 	running := y.affected(all, hosts).inState(wire.UseRunning)
@@ -335,7 +339,8 @@ func (y *outputSyncer) checkJobs(ctx context.Context, hosts []string) (uses, err
 		y.shown(y.volume.Path), y.nameUses(running), y.commandFor("sync", y.paths, flags...))
 }
 
-// syncPathsOn carries out an approved plan on a host. Without one, it only returns the plan.
+// syncPathsOn carries out an approved plan on a host. If approved is nil, it changes nothing and
+// returns the host's plan.
 func (y *outputSyncer) syncPathsOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
 	how := filecopy.SyncOptions{Only: y.only, NoDelete: y.NoDelete, Approved: approved}
 	plan, sent, tooOld, err := y.transfer(ctx, host, how)

@@ -44,14 +44,16 @@ func deletesMost(p filecopy.SyncPlan) bool {
 }
 
 const (
-	// maxTrivialLoss is a few lines of text. Without it, ordinary edits in a tiny volume would need
-	// --force.
+	// maxTrivialLoss is how many bytes a sync may always discard without --force: a few lines of
+	// text. Otherwise, ordinary edits in a tiny volume would count as losing most of its data.
 	maxTrivialLoss = 1 << 10
-	// maxSilentTruncation is how many bytes truncated files can lose before rc asks, as for a deletion.
+	// maxSilentTruncation is how many bytes a sync may cut from files before rc asks for
+	// confirmation, as it does for a deletion.
 	maxSilentTruncation = 1 << 20
 )
 
-// isMostOf reports whether losing some bytes of a volume requires --force.
+// isMostOf reports whether lost is more than half of total and more than maxTrivialLoss, so that
+// the sync requires --force.
 func isMostOf(lost, total int64) bool { return lost > maxTrivialLoss && 2*lost > total }
 
 func (p hostPlan) losesMost() bool { return isMostOf(p.loss.Deleted+p.loss.Shrunk, p.loss.Total) }
@@ -76,7 +78,7 @@ func (y *syncer) hazards(p hostPlan) (all []string) {
 	return all
 }
 
-// losses returns the other effects of a plan that require confirmation.
+// losses returns the effects of a plan that require confirmation, other than its hazards.
 func (y *syncer) losses(p hostPlan) (all []string) {
 	if p.Deleted.Count > 0 && !p.NoManifest && !deletesMost(p.SyncPlan) {
 		all = append(all, "delete "+y.describe(p.Deleted))
@@ -114,8 +116,8 @@ func (y *syncer) checkForce() error {
 	return nil
 }
 
-// confirm shows the plans. It asks if they delete or truncate files, overwrite anything but earlier
-// uploads, or affect unfinished jobs.
+// confirm shows the plans. It asks for confirmation if they delete or truncate files, overwrite
+// anything but earlier uploads, or affect unfinished jobs.
 func (y *syncer) confirm(ctx context.Context) error {
 	for _, warning := range y.local.warnings {
 		y.Warn(warning)
@@ -154,8 +156,9 @@ func (y *syncer) affected(all uses, changed []string) uses {
 	return all.where(func(u wire.VolumeUse) bool { return isOn(u, changed) || !isOn(u, hosts) })
 }
 
-// warnOfJobs warns of the jobs that can read old or mixed files, and returns these effects for the
-// confirmation. A job that has never started is safe on the changed hosts, where it waits for the sync.
+// warnOfJobs warns about the jobs that could read old or mixed files, and returns those effects for
+// the confirmation prompt. A job that has never started is not affected on the changed hosts,
+// because it waits for the sync there.
 func (y *syncer) warnOfJobs(all uses, changed []string) (effects []string) {
 	name := y.shown(y.volume.Path)
 	affected := y.affected(all, changed)

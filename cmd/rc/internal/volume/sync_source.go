@@ -23,7 +23,8 @@ func (s *Session) sourceID(ctx context.Context, mountPoint string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	// Only a recorded checkout keeps the ID after a rename. A read-only shared entry records nothing.
+	// Record the checkout, so that its source ID survives a rename. It may have no record yet,
+	// because using a read-only shared entry creates none.
 	_ = store.UpdateCheckout(ctx, s.File.Checkout, func(*volumestate.Checkout) {})
 	return store.SourceID(ctx, s.localPath(mountPoint))
 }
@@ -84,8 +85,9 @@ func (s *Session) ignoreChanges(ctx context.Context, volumes []located) error {
 	return nil
 }
 
-// withoutIgnored omits the volumes whose local changes the user ignores. Their directories probably
-// hold a sample, so they are synced only by name.
+// withoutIgnored omits the volumes for which the user has run rc volume sync --ignore-changes.
+// Their local directories probably contain only a sample of the data, so they are synced only when
+// the user names them.
 func (s *Session) withoutIgnored(ctx context.Context, volumes []located) (rest []located, _ error) {
 	store, err := s.state(ctx)
 	if err != nil {

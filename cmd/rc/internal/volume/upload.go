@@ -20,11 +20,13 @@ import (
 
 // This file decides which local files may be uploaded to a volume.
 
-// upload is what a volume's local directory has to send. Its paths are relative to that directory.
+// upload lists the files to send from a volume's local directory. Its paths are relative to that
+// directory.
 type upload struct {
 	dir   string              // absolute, without symlinks; "" if the directory does not exist
 	files filecopy.VolumeTree // with size, time and mode; includes directories and symlinks
-	// skipped are the credentials that files omits, sorted. A directory stands for its contents.
+	// skipped lists the credentials that are excluded from files, in sorted order. A directory's
+	// contents are not listed separately.
 	skipped  []string
 	warnings []string // about credentials, to show when the upload begins
 }
@@ -69,9 +71,10 @@ func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, e
 	return u, err
 }
 
-// confirmUpload asks before uploading a directory that a cloned repository may have chosen, and
-// whose files the repository's code could then read. The repository can do that with a tracked
-// symlink, or with a mount point that is listed in .rc.yaml.
+// confirmUpload asks for confirmation if the repository, rather than the user, may have chosen the
+// directory to upload. A malicious repository could point to private files with a tracked symlink
+// or with a mount point in .rc.yaml, and then read them in a job. listed means that the mount point
+// comes from .rc.yaml.
 func (s *Session) confirmUpload(ctx context.Context, mountPoint string, u *upload, listed bool) error {
 	if u.dir == "" {
 		return nil
@@ -85,8 +88,8 @@ func (s *Session) confirmUpload(ctx context.Context, mountPoint string, u *uploa
 	return context.Cause(ctx)
 }
 
-// omitIncomplete removes the checkpoints without weights from the seed of an output volume, and says
-// what the volume will lack.
+// omitIncomplete removes the checkpoints that lack their weights from the initial upload of an
+// output volume, and warns about what the volume will be missing.
 func (a *adder) omitIncomplete(planned *seed) {
 	if planned.local.dir == "" {
 		return

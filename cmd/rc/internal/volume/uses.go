@@ -18,11 +18,12 @@ import (
 // maxNamedUses limits the jobs and services in one message.
 const maxNamedUses = 10
 
-// uses are services and unfinished jobs. An array can have several entries.
+// uses lists the services and unfinished jobs that refer to a volume. An array can have several
+// entries.
 type uses []wire.VolumeUse
 
-// usesOf returns the uses of a volume, whose Dir is expanded. Those of a volume that rc has created
-// include other users' jobs, and jobs on any host.
+// usesOf returns the uses of a volume. v.Dir must be expanded. If rc created the volume, the result
+// includes other users' jobs, and jobs on any host.
 func (s *Session) usesOf(ctx context.Context, v model.Volume) (uses, error) {
 	found, err := s.Cluster.Client.VolumeUses(ctx, v, s.Submitter)
 	if isOldController(err) {
@@ -40,7 +41,7 @@ func (all uses) where(keep func(wire.VolumeUse) bool) uses {
 	return slices.DeleteFunc(slices.Clone(all), func(u wire.VolumeUse) bool { return !keep(u) })
 }
 
-// jobs omits the services, but not their unfinished jobs.
+// jobs returns only the jobs, including those that services have started.
 func (all uses) jobs() uses {
 	return all.where(func(u wire.VolumeUse) bool { return u.Job != "" })
 }
@@ -95,8 +96,9 @@ func (s *Session) nameUses(all uses) string {
 	return text
 }
 
-// stepsToEnd returns the next steps that end uses. It never suggests stopping another user's work.
-// It covers only the first uses; repeating the refused command names the rest.
+// stepsToEnd returns suggested commands that wait for or stop the jobs and services in all. It
+// never suggests stopping another user's work. It covers at most maxNamedUses of them; repeating
+// the refused command lists the rest.
 func (s *Session) stepsToEnd(all uses) (steps string) {
 	var jobs, ownJobs, stop, owners []string
 	users := all.users()
@@ -129,7 +131,8 @@ func (s *Session) stepsToEnd(all uses) (steps string) {
 	return steps
 }
 
-// withServices replaces the jobs of services with the services, which would otherwise restart them.
+// withServices replaces each job that a service has started with that service. Stopping only the
+// job would not help, because the service would restart it.
 func (all uses) withServices() uses {
 	all = slices.Clone(all)
 	for i, u := range all {
@@ -140,8 +143,9 @@ func (all uses) withServices() uses {
 	return all
 }
 
-// noteWaitingJobs explains why jobs stay queued after an interrupted sync has been completed. The cluster
-// does not learn of the completion, so the jobs that the host has refused wait until their pause ends.
+// noteWaitingJobs explains why jobs stay queued after an interrupted sync has been completed. The
+// controllers are not notified of the completion, so jobs that the host has refused wait until
+// their retry delay ends.
 func (s *Session) noteWaitingJobs(ctx context.Context, v model.Volume, host string) {
 	all, _ := s.usesOf(ctx, v) // the sync has succeeded anyway
 	if waiting := all.inState(wire.UseQueued, wire.UseRequeued).on([]string{host}); len(waiting) > 0 {

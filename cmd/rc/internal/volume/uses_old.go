@@ -38,18 +38,22 @@ func (s *Session) usesOnOldCluster(ctx context.Context, v model.Volume) (found u
 	}
 	for _, j := range jobs {
 		use := useByJob(&j, model.Volume{})
-		if len(j.Volumes) == 0 && slices.Contains(listed, wire.VolumeUser{Job: use.Job}) { // its volumes are private
+		// The job list hides other users' volumes, so rely on the host's listing.
+		if len(j.Volumes) == 0 && slices.Contains(listed, wire.VolumeUser{Job: use.Job}) {
 			found = append(found, use)
 		}
 	}
 	for _, service := range services {
 		mounts := slices.Contains(listed, wire.VolumeUser{Service: service.Name})
 		use := wire.VolumeUse{VolumeUser: wire.VolumeUser{Service: service.Name, Owner: service.Owner}, State: service.State}
-		if !mounts && service.Owner == s.Submitter && service.Job != "" { // only its last job shows its volumes
+		// A service's volumes are visible only through its last job.
+		if !mounts && service.Owner == s.Submitter && service.Job != "" {
 			j, err := s.Cluster.Client.Job(ctx, service.Job)
 			switch {
 			case errors.Is(err, client.ErrNotFound):
-				mounts = !isListed && !startsOnlyOnRequest(use) // assume the worst
+				// The job has expired. If no host lists the volume's users either, assume that an
+				// active service uses it.
+				mounts = !isListed && !startsOnlyOnRequest(use)
 			case err != nil:
 				return nil, err
 			default:
@@ -74,7 +78,8 @@ func (s *Session) listedUsers(ctx context.Context, v model.Volume) (users []wire
 		if r.isCurrent() && r.VolumeDir == v.Dir {
 			isListed = true
 			for _, user := range r.UsedBy {
-				user.Owner = "" // an upgraded leader sets it
+				// An upgraded leader sets Owner, which would break the caller's comparisons.
+				user.Owner = ""
 				users = append(users, user)
 			}
 		}
