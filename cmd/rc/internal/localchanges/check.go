@@ -28,14 +28,17 @@ type Check struct {
 type Summary struct {
 	// Files counts the files and symlinks that were added, edited or deleted, and Dirs the directories.
 	Files, Dirs int
-	// Example is a changed file, or else a directory. It is relative, and can be ".".
+	// Example is the relative path of a changed file or, if no file has changed, of a changed
+	// directory. It can be ".".
 	Example string
-	// Incomplete is why there may be further changes, or nil.
+	// Incomplete is the error that cut the check short, or nil. If it is set, there may be further
+	// changes.
 	Incomplete error
 }
 
 // screenBatch is the number of added entries that are checked for credentials together. Each batch
-// runs git, and counts only when it is checked.
+// runs git, so small batches are slow. But entries are counted only after their batch is checked,
+// so a single batch would report nothing if the check timed out.
 const screenBatch = 20000
 
 // Start compares dir with a manifest, until ctx ends. It closes the manifest. project is the root of
@@ -54,7 +57,9 @@ func (c *Check) run(ctx context.Context, project, dir string, search func(report
 	defer close(c.ended)
 	var added []worktree.Entry
 	err := search(func(found change) {
-		// Browsing a dataset does not change it. An uploaded file counts, because jobs can read it.
+		// Ignore the metadata files that a file manager creates while the user browses a dataset.
+		// Once such a file has been uploaded, its changes count, because jobs can read it.
+		// .DS_Store never counts.
 		isNewFile := found.added && found.Mode.IsRegular()
 		if filename.IsFinderSettings(found.Path) || (isNewFile && filename.IsDesktopMetadata(found.Path)) {
 			return
@@ -70,7 +75,7 @@ func (c *Check) run(ctx context.Context, project, dir string, search func(report
 	c.fail(err)
 }
 
-// Wait returns what the check has found when it ends, or when ctx does.
+// Wait waits until the check finishes or ctx ends, and returns what the check has found so far.
 func (c *Check) Wait(ctx context.Context) Summary {
 	select {
 	case <-c.ended:

@@ -24,7 +24,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// script waits first, because the clock of file times is coarse.
+// script runs shell commands in dir. It sleeps first, because file timestamps have a coarse
+// resolution.
 func script(t *testing.T, dir, commands string) {
 	t.Helper()
 	cmd := exec.Command("sh", "-ec", "sleep 0.02\n"+commands)

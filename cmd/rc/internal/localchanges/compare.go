@@ -17,15 +17,17 @@ import (
 
 // change is a difference between a local directory and a manifest.
 type change struct {
-	// Entry is the local entry. If it was deleted, it has only a Path, and fs.ModeDir if that applies.
+	// Entry is the local entry. For a deleted entry, only Path is set, plus fs.ModeDir if it was a
+	// directory.
 	worktree.Entry
 	// added means that the manifest lacks the path. That is also true of credentials, which are never
 	// uploaded.
 	added bool
 }
 
-// compare reports how dir differs from a manifest. source is the manifest.Header.Source of dir. If it
-// returns an error, such as the cause of ctx, there can be further changes.
+// compare calls report for each difference between dir and a manifest. source is the
+// manifest.Header.Source of dir. If compare returns an error, for example because ctx has ended, it
+// may have missed some changes.
 func compare(ctx context.Context, r *manifest.Reader, dir, source string, report func(change)) error {
 	if r.Since != 0 {
 		return reportNewer(ctx, dir, r.Since, report)
@@ -34,7 +36,8 @@ func compare(ctx context.Context, r *manifest.Reader, dir, source string, report
 	if err != nil {
 		return err
 	}
-	// skipTo reports the records before a name as deleted. nil stands for the end.
+	// skipTo reports the manifest's records before name as deleted. If name is nil, it reports all
+	// remaining records.
 	skipTo := func(name []byte) (err error) {
 		for err == nil && record != nil && (name == nil || pathorder.Compare(record.Name, name) < 0) {
 			deleted := change{Entry: worktree.Entry{Path: string(record.Name)}}
@@ -69,7 +72,8 @@ func compare(ctx context.Context, r *manifest.Reader, dir, source string, report
 	return skipTo(nil)
 }
 
-// reportNewer reports what was modified after a time. A deletion modifies the parent directory.
+// reportNewer reports the entries that were modified after since, in Unix nanoseconds. A deletion
+// appears as a change to the parent directory.
 func reportNewer(ctx context.Context, dir string, since int64, report func(change)) error {
 	err := walk(ctx, dir, "", func(e worktree.Entry) error {
 		modified := e.Changed
@@ -87,7 +91,8 @@ func reportNewer(ctx context.Context, dir string, since int64, report func(chang
 	return err
 }
 
-// ChangeTimes returns manifest.Record.Changed for the files in dir.
+// ChangeTimes returns the ctime of each regular file below dir by relative path, for
+// manifest.Record.Changed.
 func ChangeTimes(ctx context.Context, dir string) (map[string]int64, error) {
 	times := map[string]int64{}
 	return times, walk(ctx, dir, "", func(e worktree.Entry) error {
@@ -108,8 +113,8 @@ func versionOf(e worktree.Entry) manifest.Version {
 	return manifest.Version{Kind: manifest.File, Size: e.Size, Modified: e.Modified}
 }
 
-// walk visits the entries that an upload would list in the subdirectory below of top, in the
-// order of a manifest.
+// walk visits the entries that an upload would list, in manifest order. It starts at below, a
+// subdirectory of top.
 func walk(ctx context.Context, top, below string, visit func(worktree.Entry) error) error {
 	dir, err := os.Open(filepath.Join(top, below))
 	if err != nil {

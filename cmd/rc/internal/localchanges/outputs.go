@@ -30,7 +30,7 @@ func FindOutputs(ctx context.Context, project, dir string, isChanged func(worktr
 // which jobs will not see, or the deletion of all its files, which jobs will still see.
 type Outputs struct {
 	Summary
-	// Sync are the paths with which to upload the changes, relative to the volume.
+	// Sync lists the paths to pass to rc volume sync to upload the changes, relative to the volume.
 	Sync []string
 	// DeletedFiles and DeletedBytes are the size of the volume at the last fetch, if the user has
 	// since deleted or emptied the directory.

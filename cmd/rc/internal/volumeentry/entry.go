@@ -18,8 +18,9 @@ import (
 // cannot be submitted by mistake.
 const declaredDir = ":"
 
-// Source says where a job's volume comes from. The zero value stands for a volume that the job
-// inherits from an earlier one. A volume of --volume has no source, and is taken literally.
+// Source identifies the .rc.yaml entry that a job's volume comes from. The zero value means that
+// the job inherits the volume from an earlier job. A volume given with --volume has no Source at
+// all, and its location is used exactly as given.
 type Source struct {
 	volumestate.Slot
 	Declared bool `json:"declared,omitempty"`
@@ -75,14 +76,16 @@ func Validate(all model.Volumes) error {
 	return all.Validate()
 }
 
-// DirName returns a short path element that needs no quoting.
+// DirName converts text into a short directory name that needs no shell quoting.
 func DirName(text string) string {
 	const maxBytes = 40
 	name := strings.Trim(regexp.MustCompile(`[^\w.-]+`).ReplaceAllString(text, "-"), ".-")
 	return cmp.Or(name[:min(len(name), maxBytes)], "dir")
 }
 
-// HashSuffix returns the part of a directory's name that stands for a repository or a long path.
+// HashSuffix returns a hyphen and a short hash of text. It distinguishes directory names that would
+// otherwise collide, such as those of two repositories with the same name, or of two mount points
+// that DirName shortens.
 func HashSuffix(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return fmt.Sprintf("-%x", sum[:3])

@@ -12,8 +12,9 @@ import (
 	"rcd/model"
 )
 
-// Parse parses a value of --volume or of the volume key. "PATH=" removes a volume, and
-// returns one without a Dir. The path is validated later, when it is relative to the project.
+// Parse parses a value of --volume, or of the volume key in .rc.yaml. For "PATH=", which removes a
+// volume, it returns a Volume without a Dir. The path is validated later, once it has been made
+// relative to the project.
 func Parse(text string) (model.Volume, error) {
 	name, source, found := strings.Cut(text, "=")
 	if found && name != "" && source == "" {
@@ -46,17 +47,20 @@ func MountPoint(root, base, name string) string {
 	return model.HostPath(filepath.ToSlash(name))
 }
 
-// LocalPath reverses MountPoint for the base root.
+// LocalPath returns the local path of a mount point in the project at root. It is the inverse of
+// MountPoint.
 func LocalPath(root, mountPoint string) string {
 	if !path.IsAbs(mountPoint) {
 		return filepath.Join(root, mountPoint)
 	}
-	home, _ := os.UserHomeDir() // without one, the path is on the project's drive
+	// Without a home directory, driveOf uses the project's drive.
+	home, _ := os.UserHomeDir()
 	return filepath.FromSlash(driveOf(mountPoint, root, home) + mountPoint)
 }
 
-// driveOf returns the Windows drive that model.HostPath has removed from an absolute mount point:
-// the home's for a path in the home, and otherwise the project's. On other systems, it returns "".
+// driveOf returns the Windows drive that model.HostPath has removed from an absolute mount point.
+// That is the home directory's drive for a path below home, and otherwise the project's drive. On
+// other systems, it returns "".
 func driveOf(mountPoint, root, home string) string {
 	owner := root
 	if strings.HasPrefix(strings.ToLower(mountPoint+"/"), strings.ToLower(model.HostPath(home)+"/")) && home != "" {
@@ -65,8 +69,8 @@ func driveOf(mountPoint, root, home string) string {
 	return owner[:len(owner)-len(model.HostPath(owner))]
 }
 
-// PortablePath returns a mount point in the user's home with a leading "~", so that it also works on
-// other machines. It returns other mount points unchanged.
+// PortablePath abbreviates the user's home directory in a mount point to "~", so that the mount
+// point also works on other machines. It returns paths outside the home directory unchanged.
 func PortablePath(mountPoint string) string {
 	home, err := os.UserHomeDir()
 	if rest, inHome := strings.CutPrefix(mountPoint, model.HostPath(filepath.Clean(home))+"/"); inHome && err == nil {

@@ -16,8 +16,9 @@ import (
 
 const (
 	checkoutSuffix = ".checkout"
-	// abandonedAfter is how long the state of a deleted checkout without locations is kept. Its disk
-	// may only be unmounted.
+	// abandonedAfter is how long to keep the record of a checkout that is gone and has no
+	// Locations, counted from the record's last update. It is not deleted immediately, because the
+	// checkout's disk may only be unmounted.
 	abandonedAfter = 30 * 24 * time.Hour
 )
 
@@ -43,7 +44,7 @@ const (
 type Location struct {
 	Profile string   `json:"profile,omitempty"`
 	Path    string   `json:"path"`            // as in Slot
-	Hosts   []string `json:"hosts,omitempty"` // when it was recorded; see Copies
+	Hosts   []string `json:"hosts,omitempty"` // as of the time of recording; see Copies
 	Dir     string   `json:"dir"`             // {user} is not expanded
 	Role    Role     `json:"role"`
 }
@@ -54,21 +55,26 @@ func (l Location) Fill(v model.Volume) model.Volume {
 	return v
 }
 
-// Checkout is what is recorded about one checkout, which is identified by its path and its ID. So
-// neither a copy of it nor a new clone at the same path inherits its volumes. The record follows a
-// checkout that is renamed; see rename.go.
+// Checkout is the record of one checkout. It is identified by both path and ID, so neither a copy
+// of the checkout nor a new clone at the same path inherits its volumes. The record follows the
+// checkout if it is renamed; see rename.go.
 type Checkout struct {
 	Dir string `json:"dir"`
 	ID  string `json:"id"` // see worktree.CheckoutID
-	// Inode tells the renamed checkout from its copies. It is 0 if unknown, as in records of rc 0.9.
+	// Inode distinguishes a renamed checkout from its copies, which have the same ID. It is 0 if
+	// unknown, as in records written by rc 0.9.
 	Inode uint64 `json:"inode,omitempty"`
-	// Source replaces Dir in the results of SourceID. It is set by the first rename.
+	// Source is the name that SourceID uses instead of Dir, so that source IDs survive a rename.
+	// The first rename sets it; see sourceName.
 	Source string `json:"source,omitempty"`
-	// Repository is the text of worktree.Identity when a location was last recorded.
+	// Repository is the identifying string from worktree.Identity, as of the last time that a
+	// location was recorded.
 	Repository string `json:"repository,omitempty"`
-	// Locations belong to the declared volumes. There is at most one for each slot.
+	// Locations are the locations of the volumes that .rc.yaml only declares. There is at most one
+	// for each slot.
 	Locations []Location `json:"locations,omitempty"`
-	// Entries are the entries with a directory in .rc.yaml that the checkout has added or used.
+	// Entries are the .rc.yaml entries that name a directory, and that the checkout has added or
+	// used.
 	Entries []Location `json:"entries,omitempty"`
 
 	file string // its name in the store; only set by Checkouts
@@ -121,8 +127,8 @@ func (c Checkout) IsGone() bool {
 	return err == nil && id != c.ID
 }
 
-// Checkout returns what is recorded about the checkout in dir, which is as in Slot. It first updates
-// the record if the checkout has been renamed.
+// Checkout returns the record of the checkout in dir, which must be absolute and free of symlinks.
+// It first updates the record if the checkout has been renamed.
 func (s *Store) Checkout(dir string) (Checkout, error) {
 	id, err := worktree.CheckoutID(dir)
 	if id == "" || err != nil {
@@ -172,7 +178,8 @@ func (s *Store) Checkouts() (all []Checkout) {
 	return all
 }
 
-// deleteAbandoned keeps the store from growing on a machine that makes a new clone for each build.
+// deleteAbandoned deletes old records of checkouts that are gone; see abandonedAfter. Otherwise,
+// the store would grow without limit on a machine that makes a new clone for each build.
 func (s *Store) deleteAbandoned() {
 	for _, c := range s.Checkouts() {
 		file := filepath.Join(s.dir, c.file)

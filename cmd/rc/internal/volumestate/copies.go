@@ -14,7 +14,8 @@ import (
 // Copies describes the copies of one volume. A volume is identified by its directory, with {user}
 // expanded, which is the same on all its hosts and never changes.
 type Copies struct {
-	// Hosts have the volume. The list is empty if rc has recorded nothing.
+	// Hosts are the hosts that currently have the volume. The list is empty if rc has recorded
+	// nothing.
 	Hosts []string `json:"hosts,omitempty"`
 	// Left are the hosts from which the volume was moved.
 	Left []string `json:"left,omitempty"`
@@ -31,7 +32,7 @@ func (c Copies) WasOverlooked(host string) bool {
 	return len(c.Synced) > 0 && !slices.Contains(c.Synced, host) && !slices.Contains(c.Hosts, host)
 }
 
-// MoveTo records that the volume, which was on the hosts from, is now only on the hosts to.
+// MoveTo records that the volume has moved from the hosts in from, and is now only on those in to.
 func (c *Copies) MoveTo(from, to []string) {
 	isTarget := func(host string) bool { return slices.Contains(to, host) }
 	leaving := slices.DeleteFunc(slices.Concat(c.Hosts, from), isTarget)

@@ -10,8 +10,9 @@ import (
 	"rcd/internal/worktree"
 )
 
-// This file moves a checkout's record when the checkout is renamed. A copy has the same ID, so the
-// inode number decides which of them keeps the volumes.
+// This file moves a checkout's record when the checkout is renamed. A copy of a checkout has the
+// same ID as the original, so the directory's inode number decides which of the two keeps the
+// volumes.
 
 // refreshTimeout limits how long a read waits for another rc, whose updates take milliseconds.
 const refreshTimeout = 10 * time.Second
@@ -19,7 +20,8 @@ const refreshTimeout = 10 * time.Second
 // isAt reports whether a record describes the directory that is now at dir.
 func (c Checkout) isAt(dir string) bool { return c.Dir == dir && c.Inode == worktree.Inode(dir) }
 
-// isSetAside reports whether another checkout with the same ID has been renamed to this one's path.
+// isSetAside reports whether followRename has moved this record to another file name, because a
+// different checkout with the same ID was renamed to its path.
 func (c Checkout) isSetAside() bool { return c.file != "" && c.file != checkoutName(c.Dir, c.ID) }
 
 // renamedTo returns the record that the checkout in dir had at an earlier path.
@@ -49,14 +51,15 @@ func (s *Store) refresh(stored Checkout, dir, id string) (c Checkout, err error)
 	ctx, cancel := context.WithTimeout(context.Background(), refreshTimeout)
 	defer cancel()
 	err = s.UpdateCheckout(ctx, dir, func(updated *Checkout) { c = *updated })
-	if err != nil && !renamed { // only a later rename needs the inode number
+	// The error is harmless, because the new inode number matters only after a later rename.
+	if err != nil && !renamed {
 		return stored, nil
 	}
 	return c, err
 }
 
-// followRename gives the record of a renamed checkout the file name for its new path. The caller
-// holds the lock, and then updates the contents.
+// followRename renames the record file of a renamed checkout to match its new path. The caller must
+// hold the lock, and must then update the record's contents.
 func (s *Store) followRename(dir, id string) error {
 	name := checkoutName(dir, id)
 	stored, err := read[Checkout](s, name)
@@ -69,7 +72,8 @@ func (s *Store) followRename(dir, id string) error {
 		return nil
 	}
 	if stored.ID != "" {
-		// A copy was here before. Keep its record, because it may have been renamed too.
+		// A copy of the checkout used to be at this path. Set its record aside instead of
+		// overwriting it, because that copy may have been renamed too.
 		aside := fileName(dir, id, fmt.Sprint(stored.Inode)) + checkoutSuffix
 		err = os.Rename(filepath.Join(s.dir, name), filepath.Join(s.dir, aside))
 	}

@@ -16,9 +16,9 @@ import (
 
 const machineName = "machine"
 
-// SourceID identifies a local directory among those of all machines. Checkouts that link to the same
-// directory share its ID. Renaming a checkout does not change the IDs of its directories. The
-// directory need not exist.
+// SourceID returns an ID for a local directory that is unique across machines. Checkouts that link
+// to the same directory get the same ID. Renaming a checkout does not change the IDs of its
+// directories. The directory need not exist.
 func (s *Store) SourceID(ctx context.Context, local string) (string, error) {
 	machine, err := read[string](s, machineName)
 	if err == nil && machine == "" {
@@ -35,7 +35,8 @@ func (s *Store) SourceID(ctx context.Context, local string) (string, error) {
 	return fileName(machine, s.beforeRenames(local)), err
 }
 
-// beforeRenames returns an absolute path with the sourceName of the checkout that contains it.
+// beforeRenames replaces the checkout's directory at the start of an absolute path with the
+// checkout's sourceName, so that the result is the same after a rename.
 func (s *Store) beforeRenames(local string) string {
 	for dir := local; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		// After an error, the directory counts as another source, which makes a sync more cautious.
@@ -46,8 +47,10 @@ func (s *Store) beforeRenames(local string) string {
 	return local
 }
 
-// sourceName returns the first path of a checkout. Each new clone at a path is thus the same source,
-// as a build machine requires, unless an earlier checkout still uses that name after a rename.
+// sourceName returns the name that identifies a checkout in source IDs, which is normally its
+// original path. Each new clone at the same path thus counts as the same source, which a build
+// machine requires. If a renamed checkout still uses that path as its name, sourceName appends the
+// ID and inode number to keep the two apart.
 func sourceName(c Checkout, all []Checkout) string {
 	if c.Source != "" {
 		return c.Source
@@ -74,8 +77,8 @@ func (s *Store) SetIgnoresChanges(ctx context.Context, dir, source string, ignor
 
 func ignoredName(dir, source string) string { return fileName(dir, source) + ".ignored" }
 
-// StartManifest records from when on changes count for a volume whose uploaded files are unknown. It
-// keeps an existing manifest.
+// StartManifest writes a manifest without files for a volume whose uploaded files are unknown, so
+// that local changes after since can still be detected. It keeps an existing manifest.
 func (s *Store) StartManifest(ctx context.Context, dir string, since time.Time) error {
 	return s.locked(ctx, func() error {
 		if _, err := os.Lstat(s.ManifestFile(dir)); err == nil {

@@ -28,7 +28,8 @@ type Store struct {
 	user string
 }
 
-// Open returns the store of a user in a cluster, whose key is from ClusterKey. It creates nothing.
+// Open returns the store of a user in a cluster. clusterKey must come from ClusterKey. Open creates
+// no files.
 func Open(clusterKey, user string) (*Store, error) {
 	return &Store{dir: inStateDir(fileName(clusterKey, user)), user: user}, nil
 }
@@ -39,8 +40,9 @@ func (s *Store) User() string { return s.user }
 // Expand returns v with {user} replaced.
 func (s *Store) Expand(v model.Volume) model.Volume { return v.ForUser(s.user) }
 
-// ClusterKey returns the key that this machine first used for the cluster with a certificate
-// authority. If there is none, or authority is "", it calls ask for the cluster's ID.
+// ClusterKey returns the key under which this machine stores a cluster's state. The first call for
+// a certificate authority calls ask for the cluster's ID and saves it, and later calls return the
+// saved ID. If authority is "", it always calls ask.
 func ClusterKey(authority string, ask func() (string, error)) (string, error) {
 	file := inStateDir(fileName(authority) + ".cluster")
 	if authority == "" || file == "" {
@@ -51,7 +53,8 @@ func ClusterKey(authority string, ask func() (string, error)) (string, error) {
 	}
 	key, err := ask()
 	if err == nil && key != "" && os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-		_ = durable.WriteFile(file, []byte(key), 0o600) // otherwise, the next command asks again
+		// If this fails, the next command asks again.
+		_ = durable.WriteFile(file, []byte(key), 0o600)
 	}
 	return key, err
 }
@@ -69,7 +72,8 @@ func inStateDir(name string) string {
 	return filepath.Join(home, "rc", "volumes", name)
 }
 
-// stateHome avoids the cache directory, which people and cleanup tools delete.
+// stateHome returns the user's directory for persistent state. It avoids the cache directory, which
+// people and cleanup tools delete.
 func stateHome() (string, error) {
 	if dir := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(dir) {
 		return dir, nil
