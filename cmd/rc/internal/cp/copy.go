@@ -282,9 +282,9 @@ func eachSource(o client.CopyOptions) (copies []client.CopyOptions) {
 // of rc cp; r.Path must use the same notation as the destination.
 func CheckCopy(r filecopy.Result, paths []string, outsideLinks bool) (warning string, err error) {
 	follow := "use -L to copy the files instead of the links"
-	// Suggest a trailing slash. The destination exists now, so repeating the same paths with -L
-	// could nest a second copy inside it.
-	// The command would overwrite the files that --no-clobber has kept, so it is omitted then.
+	// Suggest a command with a trailing slash. The destination exists now, so repeating the same
+	// paths with -L could nest a second copy inside it. Suggest no command if --no-clobber has kept
+	// any files, because the command would overwrite them.
 	if source := paths[0]; r.Kept == 0 && len(paths) == 2 && !strings.ContainsAny(source, "*?[{") && strings.TrimRight(source, `/\:.`) == source {
 		follow += fmt.Sprintf(" (rc cp -L %s %s)", textfmt.ShellWord(source+"/"), textfmt.ShellWord(human.Clean(r.Path)))
 	}

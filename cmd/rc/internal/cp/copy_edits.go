@@ -132,7 +132,9 @@ type editGuard struct {
 func (g *editGuard) Protects(a filecopy.Arrival) bool {
 	files := g.submitted()
 	switch {
-	case g.pushed[jobs.PushLogLine(a.Name, a.Size)]: // the host assigns a pushed file's time
+	// Pushed files are matched by name and size only, because the host sets their modification
+	// time.
+	case g.pushed[jobs.PushLogLine(a.Name, a.Size)]:
 		return true
 	case files == nil:
 		predatesJob := a.Target == "" && a.Modified.Before(g.job.SubmittedAt)

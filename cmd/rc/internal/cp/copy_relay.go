@@ -54,8 +54,9 @@ func (c Copier) Relaying(run CopyFunc, to Remote) CopyFunc {
 	}
 }
 
-// destinationInJob checks the destination of a copy to a job, and returns its path on the host. The
-// result names a device instead of the job if the path is in a volume that has moved.
+// destinationInJob checks the destination of a copy to a job, and returns its path on the host. If
+// the path is in a volume that has moved, the result addresses the volume's new host by one of its
+// devices, instead of addressing the job.
 func (c Copier) destinationInJob(ctx context.Context, id string, o client.CopyOptions) (Remote, error) {
 	if describe.IsArrayID(id) {
 		return Remote{}, &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", id), Verb: "cp"}

@@ -95,8 +95,9 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 	}
 }
 
-// redirectUpload returns the destination of a copy to a job. It refuses a copy that would change a
-// read-only volume, or write underneath a mount. host is where the destination is.
+// redirectUpload returns the destination path of a copy to a job. It refuses a copy that would
+// change a read-only volume, or whose files a volume's mount would hide. host is the destination's
+// host, for use in error messages.
 func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, error) {
 	name := projectPath(job, o.To)
 	if v, found := job.Volumes.At(name); found {
@@ -131,7 +132,8 @@ func (c Copier) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Vo
 	return err
 }
 
-// listOnHost lists parts of a directory on the host of a copy, with their parents.
+// listOnHost lists parts of a directory, including their parent directories, on the host that o
+// addresses.
 func (c Copier) listOnHost(ctx context.Context, o client.CopyOptions, dir string, parts filecopy.VolumeParts) ([]filecopy.OfferedFile, error) {
 	opened, err := c.Client.OpenCopy(ctx, o)
 	if err != nil {
@@ -209,7 +211,8 @@ func sourceWords(o client.CopyOptions, sources ...string) string {
 	return strings.Join(words, " ")
 }
 
-// copyAt returns the options of a copy from or to a job, redirected to the host of a moved volume.
+// copyAt returns o, the options of a copy from or to a job. If the volume has left the job's host,
+// it changes them to address the volume's current host.
 func copyAt(at stored.VolumeLocation, o client.CopyOptions) client.CopyOptions {
 	if at.DeviceID != "" {
 		o.JobID, o.DeviceID = "", at.DeviceID

@@ -362,8 +362,8 @@ func (f *fetcher) markAway(host string, err error) error {
 	return first.(error)
 }
 
-// requestStored lists the named paths of stored results. Unless it fails, the caller must call stop
-// after the offer was used or closed.
+// requestStored lists the named paths in results that the controllers store, and starts reading
+// ahead. If it succeeds, the caller must call stop after using or closing the offer.
 func requestStored(ctx context.Context, results *stored.Results, names []string, o filecopy.Options) (offer *filecopy.Offer, stop func(), err error) {
 	var roots []string
 	for _, name := range names {

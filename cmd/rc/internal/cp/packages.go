@@ -11,8 +11,9 @@ import (
 	"rcd/internal/packagelist"
 )
 
-// WithoutPackageList returns run, but removes rc's list of local packages from the download of a
-// job's whole directory, which is often a checkout. The list can still be copied by name.
+// WithoutPackageList wraps run so that downloading a job's whole directory does not leave rc's list
+// of local packages in the destination, which is often a checkout. The list can still be copied by
+// name.
 func WithoutPackageList(run CopyFunc) CopyFunc {
 	return func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 		id, result, err := run(ctx, o)

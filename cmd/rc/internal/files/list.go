@@ -126,7 +126,7 @@ func CleanPath(typed string) (string, error) {
 	return clean, nil
 }
 
-// Resolver finds a job by its ID, and its volumes.
+// Resolver finds a job by its ID, and locates the job's volumes.
 type Resolver interface {
 	ResolveJob(ctx context.Context, id string) (*wire.JobView, error)
 	VolumeLocator() stored.VolumeLocator
@@ -145,7 +145,7 @@ type Query struct {
 	// AwaitsQueued suppresses the warning about unstarted members until the array has finished.
 	AwaitsQueued bool
 	Deleted      bool // fill List.Deleted, even if that requires contacting the hosts
-	// LocateVolume is required if Path can be in a volume. Of sets it.
+	// LocateVolume is required if Path can be in a volume. The function Of sets it automatically.
 	LocateVolume stored.VolumeLocator
 	// Transfers, if not nil, keeps the hosts' transfer jobs open for Pull. The caller must close it.
 	Transfers *Transfers

@@ -11,17 +11,18 @@ import (
 )
 
 // Transfers keeps open the file transfer jobs that have listed a job's results, so that Pull need
-// not start new ones. Each counts against its host's limit, so do not use Transfers for an array or
-// a multi-node job: fetches that hold one transfer while they wait for another can deadlock. The
-// zero value is ready for concurrent use, and a nil *Transfers keeps nothing open.
+// not start new ones. Each open transfer counts against its host's limit. Do not use Transfers for
+// an array or a multi-node job, because fetches that hold one transfer while they wait for another
+// can deadlock. The zero value is ready for concurrent use, and a nil *Transfers keeps nothing
+// open.
 type Transfers struct {
 	mu     sync.Mutex
 	byRank map[string]openListing
 	ending sync.WaitGroup // counts transfer jobs that are closed but have not ended yet
 }
 
-// earlyClose is a transfer whose Close does not wait for the end of its job, which takes a round
-// trip. Transfers.Wait does.
+// earlyClose is a transfer whose Close returns without waiting for the transfer job to end, which
+// takes a round trip. Transfers.Wait waits for that instead.
 type earlyClose struct {
 	*client.OpenedCopy
 	ending *sync.WaitGroup
@@ -70,7 +71,8 @@ func (t *Transfers) request(ctx context.Context, c *client.Client, submitter str
 			return open.job, offer, nil
 		}
 		explained := open.job.Explain(ctx, err)
-		// The transfer may have ended while it was idle, for example because rc was suspended.
+		// Retry with a new transfer after a disconnect. The open one may have ended while it was
+		// idle, for example because rc was suspended.
 		if !filecopy.IsDisconnect(err) || ctx.Err() != nil {
 			return nil, nil, explained
 		}

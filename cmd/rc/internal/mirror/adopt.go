@@ -196,7 +196,8 @@ func (s *search) visit(name string, f *findings) {
 		return
 	}
 	switch c, fromJob := s.examine(name, info); {
-	case !fromJob && filename.IsDesktopMetadata(name): // not the user's file either
+	// Files such as .DS_Store come from neither the job nor the user, so ignore them.
+	case !fromJob && filename.IsDesktopMetadata(name):
 	case !fromJob:
 		f.misses++
 		f.mixed[path.Dir(name)] = true

@@ -22,8 +22,9 @@ func SendAdvice(tree *worktree.Tree, name string) string {
 	return AppendCommand(tree.Dir, sendLines(tree, name)...)
 }
 
-// IsLeft reports whether a path is ignored in a tree, is below an ignored path, or is a directory
-// of ignored data, as with the rule data/* and a tracked data/.keep.
+// IsLeft reports whether a submission leaves a path behind: the path is ignored, is below an
+// ignored path, or is a directory that contains only ignored data and placeholders, as with the
+// rule data/* and a tracked data/.keep.
 func IsLeft(tree *worktree.Tree, name string) bool {
 	if onlyVolumes(tree, name) {
 		return false

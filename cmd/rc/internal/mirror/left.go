@@ -42,7 +42,8 @@ func LeftBehind(tree *worktree.Tree) (all []Left) {
 
 func largerFirst(a, b Left) int { return cmp.Compare(b.Bytes, a.Bytes) }
 
-// totalByLine merges the paths that share a line, and returns the totals, largest first.
+// totalByLine adds up the sizes of the paths that share an .rcignore line, and returns the totals,
+// largest first.
 func totalByLine(all []Left) (totals []Left) {
 	index := map[string]int{}
 	for _, left := range all {

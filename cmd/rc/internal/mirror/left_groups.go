@@ -11,11 +11,14 @@ import (
 // This file finds one .rcignore line for paths that belong together. Rules such as data/* and
 // *.jpg ignore a dataset file by file, and a line for each file would send only a part of it.
 
-// leftGroups describes the directories of a tree.
+// leftGroups classifies the directories of a tree, to decide which ignored paths can share an
+// .rcignore line.
 type leftGroups struct {
 	tree      *worktree.Tree
-	hasSource map[string]bool // contains source code, at any depth
-	mixed     map[string]bool // contains code, or a path that must be included on its own
+	hasSource map[string]bool // directories that contain source code, at any depth
+	// mixed contains the directories that cannot be included as a whole, because they contain code
+	// or a path that needs its own line, such as a secret.
+	mixed map[string]bool
 }
 
 func newLeftGroups(tree *worktree.Tree) leftGroups {
@@ -56,8 +59,8 @@ func highestWithout(set map[string]bool, name string) string {
 	return ""
 }
 
-// line returns the line that includes an ignored path and those like it, or "" if it has none. A
-// directory's name must end with a slash.
+// line returns an .rcignore line that includes an ignored path together with similar ones, or "" if
+// there is no such line. A directory's name must end with a slash.
 func (g leftGroups) line(name string) string {
 	ext := path.Ext(name)
 	name = strings.TrimSuffix(name, "/")
@@ -78,7 +81,7 @@ func typeLine(dir, wildcard, ext string) string {
 	return "!" + worktree.Pattern(dir) + wildcard + strings.TrimPrefix(worktree.Pattern(ext), "/")
 }
 
-// shareLines gives the paths that belong together the same line.
+// shareLines sets the same Line on all paths that belong together.
 func shareLines(tree *worktree.Tree, all []Left) {
 	groups := newLeftGroups(tree)
 	members := map[string][]*Left{}

@@ -105,9 +105,11 @@ func (o Output) IsAdopted() bool { return o.By.SubmittedMS == 0 }
 type sentFile struct {
 	Contents string
 	Stamp    worktree.Stamp // metadata when Contents was computed; zero forces a rehash
-	Ignored  bool           // also set by Remove; either way, a job's version is not Output.Code
-	First    int            // number of the first submission that included the file
-	Spans    [][2]int       // inclusive ranges of the submissions that included this version
+	// Ignored is set if the file was ignored when it was uploaded, and also by Remove. Either way,
+	// a job's version of the file does not count as Output.Code.
+	Ignored bool
+	First   int      // number of the first submission that included the file
+	Spans   [][2]int // inclusive ranges of the submissions that included this version
 	// NotBefore is the earliest modification time that the file may have in a job, in Unix
 	// nanoseconds. It is later than every output built from another version of the file.
 	NotBefore int64
@@ -326,8 +328,9 @@ func (r *Record) Add(name string, by Job, contents string) {
 	r.rememberOutput(name, r.Outputs[name])
 }
 
-// Remove forgets an output that a fetch has moved away. If it was a generated file, a later result at that
-// path is one too, although a submission included the path.
+// Remove forgets an output that a fetch has moved away. If the output was a generated file, Remove
+// ensures that a later result at the same path also counts as generated. Otherwise, that result
+// would be mistaken for edited code, because a submission has included the path.
 func (r *Record) Remove(name string) {
 	if output, known := r.Outputs[name]; known && !output.Code && r.Sent[name] != nil {
 		r.Sent[name].Ignored = true

@@ -345,7 +345,8 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 
 // isPersonal reports whether a local directory is in the user's home or beside the project at root.
 func isPersonal(root, dir string) bool {
-	home, _ := os.UserHomeDir() // "" contains no absolute path
+	// On error, home is "", which matches no directory below.
+	home, _ := os.UserHomeDir()
 	return slices.ContainsFunc([]string{home, filepath.Dir(root)}, func(top string) bool {
 		relative, err := filepath.Rel(top, dir)
 		return err == nil && filepath.IsLocal(relative)

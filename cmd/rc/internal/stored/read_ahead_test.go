@@ -30,7 +30,8 @@ func (c *distantCluster) ResultsObject(ctx context.Context, id string, part mode
 	select {
 	case <-time.After(c.delay):
 	case <-ctx.Done():
-		time.Sleep(time.Millisecond) // shows whether the caller waits
+		// Linger, so that a test notices if the caller does not wait for canceled requests.
+		time.Sleep(time.Millisecond)
 		return nil, ctx.Err()
 	}
 	if c.down.Load() {
@@ -137,11 +138,11 @@ func TestAFailedReadAheadIsRequestedAgain(t *testing.T) {
 	})
 }
 
-// congestedCluster fails one request late, if others are running beside it. That happens when they
-// fill the link, so that the request cannot connect.
+// congestedCluster makes the request for one object fail after a delay if other requests are
+// running. That simulates a link so saturated that the request cannot connect.
 type congestedCluster struct {
 	*distantCluster
-	victim string // the hash of the object
+	victim string // the hash of the object whose request fails
 	asked  atomic.Int64
 }
 

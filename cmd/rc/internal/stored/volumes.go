@@ -12,11 +12,11 @@ import (
 // NotSavedText refuses --saved for a path in a volume.
 const NotSavedText = "rc save does not cover volumes; omit --saved to read the volume's current contents"
 
-// VolumeLocation is where a copy finds one of a job's volumes now.
+// VolumeLocation is the current location of one of a job's volumes, for use by a file transfer.
 type VolumeLocation struct {
 	Host string
-	// DeviceID is a device of Host if the volume has left the job's host. The copy must then name
-	// that device instead of the job.
+	// DeviceID is set to one of Host's devices if the volume has left the job's host. A transfer
+	// must then address that device instead of the job, in order to reach Host.
 	DeviceID string
 	Hosts    []string // all current hosts, as in model.Volume
 	Moves    int      // see volumestate.Copies
