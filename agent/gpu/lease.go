@@ -38,8 +38,8 @@ type lease struct {
 	Exact bool   `cbor:"8,keyasint"`
 	// Listed: a read has had the list of processes.
 	Listed bool `cbor:"9,keyasint"`
-	// Accounted: each job of the lease that has ended is known to have left no process. JobEnded
-	// clears it, but only in a PID namespace.
+	// Accounted is true as long as none of the lease's finished jobs can have left a process
+	// behind. JobEnded clears it, but only if the agent runs in a PID namespace (see namespace.go).
 	Accounted bool `cbor:"10,keyasint"`
 }
 

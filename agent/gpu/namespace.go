@@ -40,9 +40,9 @@ func (h *Health) JobEnded(devices []string, e Ending) {
 	h.save() // a later agent may verify the lease
 }
 
-// disownUnseen reclassifies the GPU processes that the agent never found in its process table as
-// use outside rc, provided that no job of the lease can have left one. It reports whether there
-// were any.
+// disownUnseen handles the GPU processes that an agent in a PID namespace has never found in its
+// process table. If none of the lease's jobs can have left a process behind, it records these
+// processes as running outside rc. It reports whether it reclassified any.
 func (h *Health) disownUnseen(device string) (found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

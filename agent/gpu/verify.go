@@ -65,8 +65,9 @@ func (h *Health) Verify(ctx context.Context, devices []string) map[string]string
 	return problems
 }
 
-// verify returns the problem of one GPU, or "". It waits before it calls disownUnseen, because the
-// driver keeps listing a job's ended processes until it has freed their memory.
+// verify describes why a GPU is not clean after a lease, or returns "" if it is clean. It first
+// waits for the GPU to become clean, and only then calls disownUnseen, because the driver keeps
+// listing a job's exited processes until it has freed their memory.
 func (h *Health) verify(ctx context.Context, device string) (left string) {
 	within := func(limit time.Duration) string {
 		ctx, cancel := context.WithTimeout(ctx, limit)

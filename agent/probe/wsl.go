@@ -6,8 +6,8 @@ import "os"
 // to the PATH of terminals, but not to that of services, sudo or SSH sessions.
 const WSLDriverDir = "/usr/lib/wsl/lib"
 
-// WSLLibraryAdvice is what to do on WSL2 about a missing driver library. Installing a Linux driver
-// there would hide the libraries that Windows provides.
+// WSLLibraryAdvice tells the user how to fix a missing driver library on WSL2. It advises against
+// installing a Linux driver, which would hide the libraries that Windows provides.
 const WSLLibraryAdvice = "install NVIDIA's driver on Windows, not in WSL, and check that ldconfig -p lists " + WSLDriverDir
 
 // HasWSLDriverDir reports whether WSLDriverDir exists.

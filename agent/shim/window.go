@@ -15,9 +15,10 @@ const (
 	// maxCopyWindow is the size to which the window of a copy can grow. A download moves at most one
 	// window per round trip, which is 140 MB/s at 60 ms.
 	maxCopyWindow = 8 << 20
-	// A copy's window equals the amount of output that was read in the last windowPeriod. If round
-	// trips are shorter than that, the window grows until the link is full. A slow reader stays at
-	// outputWindow, and so uses no more memory on controllers than a terminal does.
+	// windowPeriod determines a file transfer's flow-control window, which equals the amount of
+	// output that was read in the last windowPeriod. If round trips are shorter than that, the
+	// window grows until the link is saturated. A slow reader's window stays at outputWindow, so it
+	// uses no more memory on controllers than a terminal does.
 	windowPeriod = 500 * time.Millisecond
 	// consumedStep is how much must be read before the shim is notified. It must be well below the
 	// window, or the job would pause without need.
@@ -46,7 +47,7 @@ type readers struct {
 	mu       sync.Mutex
 	consumed int64  // guarded by mu; everything before this offset was read
 	wake     func() // guarded by mu; called when consumed grows; may be nil
-	// recent holds the latest windowPeriod of reports, oldest first. Guarded by mu.
+	// recent holds the progress reports from the last windowPeriod, oldest first. Guarded by mu.
 	recent []readStep
 }
 

@@ -104,8 +104,9 @@ func (n *numbers) idOfLast(v *kong.Value) (string, error) {
 	if err := n.connect(); err != nil {
 		return "", err
 	}
-	// While finding the newest job, check whether a host or a service is named "last". The check uses
-	// a client without notices, so that an outage is reported only once.
+	// While finding the newest job, check whether a host or a service is named "last". The check
+	// uses a client that prints no notices, so that the two requests do not both report the same
+	// outage.
 	silent := a.conf
 	silent.Overloaded = nil
 	quiet := n.client.With(silent.WithDefaults(client.Options{Stale: a.stale}))

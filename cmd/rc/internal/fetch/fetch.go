@@ -58,8 +58,8 @@ type Options struct {
 	// Submitter identifies the owner if the token has no name. It defaults to the configured
 	// submitter.
 	Submitter string
-	// Ended, if not nil, is the job's final state, which the fetch then need not request. Set it only
-	// if the state was just received. It is ignored for a multi-node job.
+	// Ended, if not nil, is the job's final state. Providing it saves the fetch a request. Set it
+	// only if the state was just received. It is ignored for a multi-node job.
 	Ended *wire.Job
 	// Progress receives download progress, and Note receives messages that explain delays. Both may
 	// be nil, and may be called concurrently.

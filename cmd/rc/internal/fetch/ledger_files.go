@@ -73,8 +73,9 @@ func (l ledgerFiles) storesOf(dir string) []recordStore {
 	return stores
 }
 
-// files returns the files that can contain a directory's records, with the preferred one first. The
-// others were written before the checkout had an ID, by an older rc, or after a failed write.
+// files returns the files that can contain a directory's records, with the preferred one first.
+// Records can be in the other files if they were written before the checkout had an ID, by an older
+// rc, or after a write to the preferred file failed.
 func (l ledgerFiles) files(dir string) (files []string) {
 	add := func(store, key string) {
 		if store != "" {
@@ -133,7 +134,8 @@ func (l ledgerFiles) write(dir string, all records) (written bool) {
 
 // replace writes records to the first of the files, and then deletes the others.
 func (l ledgerFiles) replace(files []string, all records) (written bool) {
-	// Never create the parents of a checkout's store: that would recreate a renamed checkout's old path.
+	// Never create the parent directories of a checkout's record directory. If the checkout has
+	// been renamed, that would recreate its old path.
 	mkdir := os.Mkdir
 	store := filepath.Dir(files[0])
 	if store == l.cache || store == l.cleared {

@@ -145,8 +145,10 @@ func changeTimeOfWeights(local string) int64 {
 	return stamp.Changed
 }
 
-// forgetRemovedWeights drops the records of the outdated weights that the user has removed. If the
-// user later moves their directory back, their ctime is unchanged, so only a missing record reveals it.
+// forgetRemovedWeights drops the transfer record of each weights file that the user has removed
+// locally, if the volume now has a different version. The user may later move the file's directory
+// back. That does not change the file's ctime, so wasRestored would miss it, but a file without a
+// record counts as a local change.
 func (t *volumeTransfer) forgetRemovedWeights(listed []files.File) {
 	for _, f := range listed {
 		if f.Mode.IsDir() || !checkpoint.IsWeights(f.Path, f.Bytes) {

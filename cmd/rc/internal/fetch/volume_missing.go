@@ -57,7 +57,7 @@ func (l *ledger) listedWeights(mountPoint string) map[string]int64 {
 func (t *volumeTransfer) rememberWeights(listed []files.File) {
 	mountPoint := t.to.absolute(t.volume.Path)
 	earlier := t.ledger.listedWeights(mountPoint)
-	inUse := map[string]bool{} // directories that contain more than reports
+	inUse := map[string]bool{} // directories with files other than logs, plots and metrics
 	for _, f := range listed {
 		name, inside := strings.CutPrefix(f.Path, t.volume.Path+"/")
 		if !inside || !f.Mode.IsRegular() || checkpoint.IsReport(name) {
@@ -115,8 +115,8 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 			if !e.IsFile() || !checkpoint.IsWeights(name, e.Size) {
 				return false
 			}
-			// Automatic fetches bring small files such as rng_state.pth, which are no substitute for a
-			// missing large model.
+			// Automatic fetches download small weights files such as rng_state.pth. If a large
+			// model is missing, such a file alone does not make the checkpoint usable.
 			from := l.get(filepath.Join(dir, name)).Source
 			wasChosen := from.Dir == "" || (from.Named && !from.Part)
 			return e.Size > checkpoint.SmallFile || wasChosen || !lacksLarge[parent]

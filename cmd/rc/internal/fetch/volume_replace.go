@@ -203,7 +203,8 @@ func (t *volumeTransfer) planReplacement(plan fetchplan.Plan) (change replacemen
 			writes[t.results[step.Result]] = step
 		}
 	}
-	// The keys of precious are all files that must leave; true sends a file to the trash.
+	// precious has a key for each old file that must be moved away before the new files are
+	// written. The value is true if the file goes to the trash, and false if it is discarded.
 	precious, written := map[string]bool{}, map[string]bool{}
 	for group, members := range t.findCheckpoints() {
 		members = slices.DeleteFunc(members, func(r *result) bool { return writes[r].To == "" })

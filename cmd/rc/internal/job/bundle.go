@@ -124,8 +124,9 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 		}
 		return r.readSizeLimit(r.ctx) // retry, since the cluster is reachable now
 	})
-	// Check the devices and read the size limit while the files are listed. This also leaves two open
-	// connections, for streaming the job's output and for requesting its final state.
+	// Check the requested devices and read the upload size limit while the project's files are
+	// being listed. The two requests also leave two connections open, which are later reused to
+	// stream the job's logs and to request its final state.
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	requests.Go(func() { _ = placed() })

@@ -26,8 +26,9 @@ func FindOutputs(ctx context.Context, project, dir string, isChanged func(worktr
 	return found, c.files[:found.Files:found.Files]
 }
 
-// Outputs describes the unreported changes in an output volume's local directory: edits and additions,
-// which jobs will not see, or the deletion of all its files, which jobs will still see.
+// Outputs describes the changes in an output volume's local directory that the user has not been
+// told about yet. Jobs will not see local edits and additions. If the user has deleted all local
+// files, jobs will still see those files in the volume.
 type Outputs struct {
 	Summary
 	// Sync lists the paths to pass to rc volume sync to upload the changes, relative to the volume.
