@@ -32,9 +32,9 @@ func (d *Device) AwaitsChecks() bool {
 	return d.Reason == ReasonFault && !slices.ContainsFunc(d.Faults, func(f Fault) bool { return f.Check == CheckNone })
 }
 
-// AnsweredBy reports whether the device can return to service after the given host tests have
-// passed: it is out of service only because of faults, and the test (Check) for each fault is in
-// passed.
+// AnsweredBy reports whether the checks in passed allow the device to return to service. That
+// requires that the device is out of service only because of faults, and that passed includes the
+// Check for each fault.
 func (d *Device) AnsweredBy(passed []PassedCheck) bool {
 	open := func(f Fault) bool { return !slices.Contains(passed, PassedCheck{Device: d.Name, Check: f.Check}) }
 	return d.AwaitsChecks() && !slices.ContainsFunc(d.Faults, open)

@@ -26,8 +26,9 @@ type Takeover struct {
 	Hold uint64 `cbor:"1,keyasint"`
 	// NoWait is set if the job must end, instead of queuing, when it cannot have those devices.
 	NoWait bool `cbor:"2,keyasint,omitempty"`
-	// Cut is set if the time limit was shortened to end when the failed job's limit would have
-	// (Job.EndByMS). UncutS is the original limit in seconds, or 0 if there was none.
+	// Cut is set if the job's time limit was shortened so that it expires at the same time as the
+	// failed job's limit (Job.EndByMS). UncutS is the original limit in seconds, or 0 if there was
+	// none.
 	Cut    bool  `cbor:"3,keyasint,omitempty"`
 	UncutS int64 `cbor:"4,keyasint,omitempty"`
 }

@@ -200,9 +200,9 @@ func (t *Template) Validate() error {
 	return nil
 }
 
-// ValidateOptions returns the number of jobs in the array, or why the job cannot be an array with
-// these parameters. The state machine applies it to each Raft log entry, besides
-// JobSpec.ValidateOptions.
+// ValidateOptions returns the number of jobs in the array, or an error if the job cannot be an
+// array with these parameters. The state machine calls it, in addition to JobSpec.ValidateOptions,
+// when it applies an array's Raft log entry.
 func (t *Template) ValidateOptions() (size int, err error) {
 	if size, err = CheckAxes(t.Each); err != nil {
 		return 0, err

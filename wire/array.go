@@ -119,9 +119,9 @@ func (a *Array) Count(state ArrayState) int {
 // ArrayMember summarizes one job of an array. GET /v1/jobs/{id} returns the full job.
 type ArrayMember struct {
 	JobID  string   `json:"job_id"`
-	Index  int      `json:"index"`            // numbers its combination of values, from 0, as in RC_ARRAY_INDEX
+	Index  int      `json:"index"`            // zero-based number of its combination of values (RC_ARRAY_INDEX)
 	Values []string `json:"values,omitempty"` // its parameter values, in the order of Array.Axes
-	// Result is the count of the Array that includes this job, such as failed. State, ExitCode,
+	// Result says which of the Array's counts includes this job, such as "failed". State, ExitCode,
 	// Code, Message, Origin and CutShort are copied from the Job.
 	Result   ArrayState `json:"result"`
 	State    string     `json:"state"`

@@ -173,7 +173,8 @@ func (n DeviceCounts) Unavailable() (parts []string) {
 			continue
 		}
 		part := fmt.Sprintf("%d %s", n.Of(a), a.Text())
-		// Text keeps the wording "without contact", because scripts parse it in tables.
+		// Say "unreachable" here. Availability.Text must keep the wording "without contact",
+		// because scripts parse it in tables.
 		if a == DeviceNoContact {
 			part = fmt.Sprintf("%d unreachable", n.Of(a))
 		}

@@ -46,8 +46,8 @@ type Work struct {
 	RestUnsaved   string         `json:"rest_unsaved,omitempty"`
 	// Saved is the version stored by the last rc save.
 	Saved *StoredResults `json:"saved,omitempty"`
-	// FetchFrom concerns the files that the job needs in order to start and that the controllers do
-	// not store. It names the host that has most of them.
+	// FetchFrom is set if the job needs files in order to start that the controllers do not store.
+	// It names the host that has most of those files.
 	FetchFrom string `json:"fetch_from,omitempty"`
 	// AwaySince is when the queued job began waiting for files on an unreachable host.
 	AwaySince *time.Time `json:"away_since,omitempty"`
@@ -105,7 +105,7 @@ type StoredResults struct {
 // HostResults describes the result files in a job's directory on its host. For a multi-node job,
 // Files and Bytes are totals over its hosts.
 type HostResults struct {
-	// State is counted if Files and Bytes were measured, and otherwise deleted or unknown.
+	// State is "counted" if Files and Bytes were measured, and otherwise "deleted" or "unknown".
 	State string `cbor:"1,keyasint" json:"state"`
 	Files int64  `cbor:"2,keyasint,omitempty" json:"files"`
 	Bytes int64  `cbor:"3,keyasint,omitempty" json:"bytes"`

@@ -44,8 +44,8 @@ type Purge struct {
 // HostDeletion is the outcome of a deletion on one host.
 type HostDeletion struct {
 	Host string `json:"host"`
-	// State is deleted, nothing, deleting, in_use, failed, host_away or old_agent. If it is
-	// deleting, repeat the request.
+	// State is "deleted", "nothing", "deleting", "in_use", "failed", "host_away" or "old_agent". If
+	// it is "deleting", repeat the request.
 	State string `json:"state"`
 	Bytes int64  `json:"bytes,omitempty"` // space freed by this request
 }

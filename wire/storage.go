@@ -28,8 +28,8 @@ type Storage struct {
 // HostStorage describes the disks of one host.
 type HostStorage struct {
 	Host string `json:"host"`
-	// State is reported, unreachable, old_agent or pending. Disks is known only if the state is
-	// reported.
+	// State is "reported", "unreachable", "old_agent" or "pending". Disks is known only if State is
+	// "reported".
 	State string `json:"state"`
 	// Disks are the file systems that jobs write to. The one with job directories comes first.
 	Disks []Disk `json:"disks,omitempty"`

@@ -193,8 +193,8 @@ type VolumeClearing struct {
 
 // VolumeDeletion is the response to a DeleteVolumeRequest.
 type VolumeDeletion struct {
-	// State is deleted, nothing, deleting, failed, host_away or old_agent. If it is deleting,
-	// repeat the request.
+	// State is "deleted", "nothing", "deleting", "failed", "host_away" or "old_agent". If it is
+	// "deleting", repeat the request.
 	State string `json:"state" cbor:"1,keyasint"`
 	// Message is the reason, for display, if State is failed, host_away or old_agent.
 	Message string `json:"message,omitempty" cbor:"2,keyasint,omitempty"`
