@@ -95,7 +95,9 @@ func TestStatusReportsAnotherClusterAtTheAddressOfAController(t *testing.T) {
 		}
 	}})
 	lost := c.nodes[2]
-	for _, key = range []string{"", rig.ClusterKey} { // c3 forms its own cluster with a new secret, then the old one
+	// c3 forms a cluster of its own twice: first with a new secret, and then with the original
+	// cluster's secret.
+	for _, key = range []string{"", rig.ClusterKey} {
 		succeed(t, lost.Stop())
 		c.problem("controller_unreachable")
 		succeed(t, os.RemoveAll(lost.Dir()))

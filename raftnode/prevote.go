@@ -120,9 +120,10 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	return err
 }
 
-// sendPreVote sends one request, after yielding to any peer that has this node's pre-vote. It yields
-// again after a grant, because a rival's request may have arrived while this one was in flight. If
-// the term has begun or a leader has appeared while it yielded, it reports the request as denied.
+// sendPreVote sends one pre-vote request. If this node has granted a peer's pre-vote for the same
+// term, it first waits to let that peer win (see yield). It does so again after its own request is
+// granted, because a peer's request may have arrived in the meantime. If the term begins or a
+// leader appears during either wait, sendPreVote reports the request as denied.
 func (t *transport) sendPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if !t.yield(args.Term) {
 		return nil

@@ -137,7 +137,8 @@ func (r *instance) currentTimeouts() raft.ReloadableConfig {
 		if r.timeouts.candidate {
 			config.HeartbeatTimeout = base
 		}
-		// Raft reads the election timeout at its next candidacy, when this term has failed too.
+		// Raft reads the election timeout only when it next becomes a candidate. By then the
+		// current term will have failed too, so count that term here.
 		config.ElectionTimeout = backedOff(r.timeouts.leaderless)
 	}
 	return config
@@ -156,7 +157,7 @@ func (r *instance) checkContactNow() {
 	r.reload(config)
 }
 
-// reload applies config to raft. It requires r.timeouts.mu.
+// reload applies config to raft. The caller must hold r.timeouts.mu.
 func (r *instance) reload(config raft.ReloadableConfig) {
 	if err := r.raft.ReloadConfig(config); err != nil {
 		r.logger.Error("failed to change the timeouts", "err", err)

@@ -16,7 +16,8 @@ import (
 const (
 	// drainVolumesTimeout exceeds the 3 s that the leader waits for a host.
 	drainVolumesTimeout = 5 * time.Second
-	// shownDrainVolumes keeps the list short, because the form is below it.
+	// shownDrainVolumes is the most volumes that the drain page lists. A longer list would push the
+	// form below it out of view.
 	shownDrainVolumes = 10
 )
 

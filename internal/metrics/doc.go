@@ -1,5 +1,6 @@
-// Package metrics exposes the metrics of a process to Prometheus. rc must not import it, because the client
-// library would delay its start.
+// Package metrics exposes the metrics of a process to Prometheus. The rc command must not import
+// it, because initializing the Prometheus client library would slow down the command's startup.
 //
-// Most values are read at each scrape (Metric). Histograms and counters are for events that leave no state.
+// Most values are read from the current state at each scrape (see Metric). Histograms and counters
+// record events that cannot be derived from that state afterwards.
 package metrics

@@ -2,7 +2,8 @@ package oldtext
 
 import "strings"
 
-// override matches "by admin override (as NAME)" before the first quote. NAME can contain parentheses.
+// override matches "by admin override (as NAME)", but only before the first quotation mark, so that
+// a quoted reason is left alone. NAME can contain parentheses.
 var override = pattern(`^([^"]*?\bby )admin override(?: \(as ((?:[^()]|\([^()]*\))+)\))?`)
 
 // Reword converts a stored message about why a job or service ended into the wording that users
@@ -28,8 +29,8 @@ func StartFailure(message string) (cause string, diskFull bool) {
 // IsSilence reports whether the reason of a quarantine is that the host was unreachable.
 func IsSilence(reason string) bool { return strings.HasPrefix(reason, "no contact with its host") }
 
-// ResultsStep shortens a journal sentence about a job's results for rc why JOB, which need not repeat
-// the job's name. host is the host that ran the job.
+// ResultsStep shortens a journal sentence about a job's results for the output of rc why JOB, where
+// repeating the job's name is unnecessary. host is the host that ran the job.
 func ResultsStep(sentence, job, host string) string {
 	_, what, found := strings.Cut(sentence, job+": ")
 	switch {

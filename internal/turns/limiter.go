@@ -242,8 +242,9 @@ func (l *Limiter) queueOf(r *Request, now time.Time) (*user, *queue) {
 	return u, q
 }
 
-// enqueue adds a request to its queue. A request that yields also gives up its slot and records kept
-// as its memory. Doing that in one step prevents its user's next request from starting in its place.
+// enqueue adds a request to its queue. If the request is running (see Yield), enqueue also releases
+// its slot and records that it still holds kept bytes of memory. Releasing and queuing in one step
+// prevents the same user's next request from starting in its place.
 func (l *Limiter) enqueue(r *Request, kept int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -118,8 +118,8 @@ func (l *load) until(done func() bool) {
 	}
 }
 
-// begin begins a fault and returns the function that ends it. If the fault has a WriteLimit,
-// begin also times a write before it returns.
+// begin injects a fault and returns the function that ends it. If the fault has a WriteLimit, begin
+// also measures how long a write takes before it returns.
 func (l *load) begin(t *faults.Target, fault faults.Fault) (end func()) {
 	f := history.Fault{Name: fault.Name, Start: l.now()}
 	effect := fault.Begin(t)

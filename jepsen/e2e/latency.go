@@ -13,8 +13,9 @@ type delayLine struct {
 	last chan struct{} // closed when the latest delayed part has been written; nil if there is none
 }
 
-// write sends data after latency. A delayed write returns immediately and drops any error, because
-// the opposite direction of a broken connection fails too.
+// write sends data after the given latency. If latency is not zero, write returns immediately and
+// ignores any later error. A broken connection is still noticed, because its opposite direction
+// fails too.
 func (l *delayLine) write(data []byte, latency time.Duration) error {
 	if latency == 0 {
 		l.flush()

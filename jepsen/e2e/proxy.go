@@ -46,7 +46,8 @@ type Condition struct {
 	Drop  bool
 	Delay time.Duration // of each part of the data
 	Rate  *Rate         // nil: no limit
-	// Latency is like Delay, but the delays of consecutive parts overlap, as on a long-distance link.
+	// Latency is like Delay, but the delays of consecutive chunks of data overlap instead of adding
+	// up, as on a long-distance link.
 	Latency time.Duration
 }
 

@@ -16,7 +16,8 @@ import (
 // fault is one way to lose the leader.
 type fault struct {
 	name, title string
-	// likeEtcd is set if the goal of at most etcdFactor times etcd's time applies to this fault.
+	// likeEtcd is set if rc's goal for this fault is to recover within etcdFactor times etcd's
+	// time.
 	likeEtcd bool
 	// inject causes the fault and returns the time until the cluster accepts a write. When it
 	// returns, all members are running again.

@@ -56,8 +56,8 @@ func keysOf(needed []need) []store.Key {
 	return keys
 }
 
-// anyReports reports whether any controller answered h when asked how much of the bundle
-// c.needed[i] it stores.
+// anyReports reports whether any controller said that its copy of the bundle c.needed[i] is in the
+// state h.
 func (c census) anyReports(i int, h holding) bool {
 	for _, held := range c.counts {
 		if held[i] == h {

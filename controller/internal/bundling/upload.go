@@ -38,7 +38,9 @@ var _ api.SpareBackend = (*Keeper)(nil)
 // bundles to fit it.
 func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
-	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results may use half of the owner's limit
+	// Results may use only half of the owner's limit, so keeping leave bytes free for them requires
+	// lowering the limit by twice that amount.
+	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1)
 }
 
 // begin starts an upload and returns the missing objects. Of the options in o, it uses only share

@@ -26,8 +26,9 @@ func recordName(key ...string) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(key, "\x00"))))
 }
 
-// relocate adapts the records to the test's directory. Call it before ann's first rc command, which
-// may migrate her records. It skips mirrored projects, which must work from their .rc directories.
+// relocate rewrites the paths in the unpacked records to match the test's directory. Call it before
+// the test user ann runs her first rc command, which may migrate her records. It skips mirrored
+// projects, which must keep working with only the data in their .rc directories.
 func (o *opened) relocate() {
 	for _, p := range o.old.Projects {
 		o.relocateProject(p.path("."))
