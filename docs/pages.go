@@ -10,7 +10,7 @@ import (
 )
 
 // Pages returns the pages at the top of the project, the README.md of bench, deploy and examples, and the pages of
-// docs by their path below root, the directory of the project.
+// docs and contributing by their path below root, the directory of the project.
 func Pages(root string) (map[string]string, error) {
 	pages := map[string]string{}
 	add := func(path string) error {
@@ -23,12 +23,18 @@ func Pages(root string) (map[string]string, error) {
 			return nil, err
 		}
 	}
-	return pages, fs.WalkDir(os.DirFS(root), "docs", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".md") {
-			return err
+	for _, dir := range []string{"docs", "contributing"} {
+		err := fs.WalkDir(os.DirFS(root), dir, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".md") {
+				return err
+			}
+			return add(path)
+		})
+		if err != nil {
+			return nil, err
 		}
-		return add(path)
-	})
+	}
+	return pages, nil
 }
 
 var (

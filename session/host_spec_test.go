@@ -54,7 +54,7 @@ func TestEachFieldOfASpecIsSentChangedOrWithheld(t *testing.T) {
 			wants = append(wants, reflect.Zero(field.Type).Interface())
 		}
 		if len(wants) != 1 {
-			t.Errorf("JobSpec.%s is in %d lists; list it once, as sent, changed or withheld (see docs/add-an-option.md)", field.Name, len(wants))
+			t.Errorf("JobSpec.%s is in %d lists; list it once, as sent, changed or withheld (see contributing/add-an-option.md)", field.Name, len(wants))
 			continue
 		}
 		if got := reflect.ValueOf(spec).FieldByName(field.Name).Interface(); !reflect.DeepEqual(got, wants[0]) {
