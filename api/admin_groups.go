@@ -81,7 +81,7 @@ func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (a
 	if _, err := s.propose(ctx, c, body); err != nil {
 		return nil, err
 	}
-	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // propose waited for the local apply
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // a local read already sees the change
 	if err != nil {
 		return nil, err
 	}

@@ -53,9 +53,9 @@ func (s *server) submitArray(ctx context.Context, c *call, in wire.ArrayRequest)
 }
 
 // submitCombinations submits a job array, which has one job (a member) per combination of parameter
-// values. The argument only restricts the array to the combinations with these indexes, in
-// ascending order; nil means all. resumes lists, for each member, the earlier job whose result
-// files the member starts with.
+// values. If the slice named only is not nil, it lists the indexes of the combinations to submit,
+// in ascending order. resumes lists, for each member, the earlier job whose result files the member
+// starts with.
 func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayRequest, only []uint32, resumes []uint64) (any, error) {
 	body, err := c.arraySpec(in)
 	if err != nil {

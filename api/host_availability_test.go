@@ -21,7 +21,7 @@ func TestAllRoutesAgreeOnDeviceAvailability(t *testing.T) {
 		c.request("drain", "root", &command.HostDrain{Host: "right"})
 		n.submit(ofAnn(`"device_id":"left:gpu0","command":["true"]`))
 		n.submit(ofAnn(`"selector":"pool=pair","command":["true"],"count":2`))
-		for _, name := range []string{"old", "new"} { // registering "new" leaves "old" undeclared
+		for _, name := range []string{"old", "new"} { // the host stops reporting the device "old"
 			c.must(&command.AgentRegister{Host: "changed", Instance: name, MachineID: "changed", Devices: []model.DeviceSpec{{Name: name}}})
 		}
 		want := map[string]wire.Availability{

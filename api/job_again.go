@@ -59,7 +59,7 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 		return nil, err
 	}
 	if job.Serves != nil {
-		if c.queueSessionS > 0 { // an older client, which would kill the service's job on Ctrl-C
+		if c.queueSessionS > 0 { // an older client without --detach would kill the service's job on Ctrl-C
 			return nil, badRequest("%s is a job of the service %s, which continues without its client; add --detach to roll the service back", job.ID(), job.Serves.Service)
 		}
 		if by.Priority == nil {

@@ -205,8 +205,8 @@ func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
 }
 
 // forImage returns the selector (device filter) for a rerun. If the job has a container image, it
-// adds to text the requirement for a container engine, as rc run does. If the rerun removes the
-// image, it drops that requirement.
+// extends the given selector to require a container engine, as rc run does. If the rerun removes
+// the image, it drops that requirement.
 func forImage(text, image string, by *wire.AgainRequest) string {
 	if image != "" {
 		return withKey(text, model.ContainerLabel)

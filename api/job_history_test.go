@@ -13,7 +13,7 @@ import (
 
 func TestADeletedJobIDNeverResolvesToAnotherJob(t *testing.T) {
 	const gone = "has left the history"
-	for _, jobs := range []int{10, 11} { // once j-1 is deleted, it is a prefix of one job ID (j-10) or of two
+	for _, jobs := range []int{10, 11} { // the deleted ID j-1 is a prefix of j-10, or of both j-10 and j-11
 		inBubble(t, func(t *testing.T, c *cluster) {
 			n := c.nodes["c2"]
 			c.must(&command.MemberPut{ID: "c1", Supports: command.LevelMerge})

@@ -7,8 +7,8 @@ import (
 	"rcd/model"
 )
 
-// recorded returns the link from a rerun to the job or array that it repeats, for storing in the
-// Raft command. That is r, or nil if the controllers do not all support such links yet.
+// recorded returns r, the link from a rerun to the job or array that it repeats, for storing in the
+// Raft command. It returns nil if the controllers do not all support such links yet.
 func (v *view) recorded(r model.Repeat) *model.Repeat {
 	if v.FeatureLevel() < command.LevelRepeats {
 		return nil

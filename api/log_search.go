@@ -10,9 +10,9 @@ import (
 // maxSearchedBack is the most entries that one log search decodes.
 const maxSearchedBack = 10_000
 
-// addNewest adds to out the last n log lines that match filter and precede the Raft log index
-// before, or the end of the log if before is 0. A Raft log entry has one line per command and is
-// never split, so addNewest can add more than n lines.
+// addNewest adds to out the last n log lines that match filter and have a Raft log index less than
+// before. If before is 0, the search starts at the end of the log. A Raft log entry has one line
+// per command and is never split, so addNewest can add more than n lines.
 func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFilter, before uint64, n int) {
 	if before == 0 || before > out.Last {
 		before = out.Last + 1

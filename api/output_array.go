@@ -118,8 +118,8 @@ func (s *server) beforeBars(r *http.Request, who Identity, job *model.Job, last 
 	return last
 }
 
-// readEnd reads a job's logs from offset near-size up to offset limit, without waiting for new
-// data, and keeps the last size bytes. It reports whether it reached limit or the end of the logs.
+// readEnd reads a job's logs in the byte range [near-size, limit), without waiting for new data,
+// and keeps the last size bytes. It reports whether it reached limit or the end of the logs.
 func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, size int, near, limit int64) (*outputEnd, bool) {
 	from := max(near-int64(size), 0)
 	end := &outputEnd{size: size, next: from, cut: from > 0}

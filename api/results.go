@@ -67,8 +67,9 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 }
 
 // partsOf lists the stored bundles (sets of files) that hold a job's results, latest attempt first.
-// ranks is the job itself or, for a multi-node job, one job per host. The function of picks which
-// version of each job's results to list, and part is the value for the Part field.
+// ranks is the job itself or, for a multi-node job, one job per host. The versionOf argument
+// selects which version of each job's results to list. Each returned element has its Part field set
+// to part.
 func partsOf(ranks []*model.Job, of versionOf, part model.Part) (parts []model.LayerPart) {
 	for _, j := range ranks {
 		if version, _ := of(new(j.WorkState())); version != nil && version.Bundle != nil {

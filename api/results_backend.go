@@ -89,8 +89,9 @@ type SpareBackend interface {
 	BundleBackend
 
 	// BeginSpareBundle starts an upload like BeginBundle, but frees space only by deleting results
-	// that a newer version has replaced. After the upload, at least leave bytes of the owner's
-	// storage allowance must remain free for later results.
+	// that a newer version has replaced. After the upload, part of the owner's storage allowance
+	// must remain free for later results. The last argument is the minimum size of that part, in
+	// bytes.
 	BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) (missing []bundle.Sum, err error)
 }
 

@@ -94,8 +94,8 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 }
 
 // servedPart looks for wanted in layers, the earlier jobs' results that a job uses as input. It
-// matches only files that another host sends directly, not those stored on the controllers, and
-// only layers whose path filter equals only.
+// matches files that another host sends directly, never those stored on the controllers. The
+// layer's path filter (Layer.Only) must equal the last argument.
 func servedPart(layers []model.Layer, wanted model.LayerPart, only []string) (model.LayerPart, bool) {
 	for _, l := range layers {
 		if !slices.Equal(l.Only, only) {

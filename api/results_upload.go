@@ -310,8 +310,9 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 // roomClaim specifies which stored files the controllers may delete to make room for an upload.
 type roomClaim struct {
 	needed bool // an unfinished job needs the upload, so even results that exist nowhere else may go
-	// If bestEffort is set, only results that a newer version has replaced may be deleted, and at
-	// least leave bytes of the owner's storage allowance must remain free.
+	// If bestEffort is set, only results that a newer version has replaced may be deleted. The
+	// field leave is then the number of bytes of the owner's storage allowance that must remain
+	// free.
 	bestEffort bool
 	leave      int64
 }

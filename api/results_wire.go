@@ -32,7 +32,7 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	if j.Work != nil || j.HasDirectory() {
 		out.Work = wireWork(who, []*model.Job{j})
 	}
-	// A job that returned to the queue has no host, even if it was then killed there. Show the
+	// A requeued job has no host, and still has none if it is killed while queued. Show the
 	// directory of its last run.
 	if out.Directory == "" && j.Host == "" {
 		out.Directory = j.WorkState().Run.Directory
@@ -133,7 +133,8 @@ func restVersion(w *model.Work) (*model.Version, bool)   { return w.Rest, w.Rest
 func savedRestVersion(w *model.Work) (*model.Version, bool) { return w.SavedRest(), false }
 
 // wireVersion totals the files and bytes in one stored version of a job's results over all of the
-// job's hosts (ranks). The argument of picks the version. It returns nil if no host has stored it.
+// job's hosts (ranks). The versionOf argument selects the version. The result is nil if no host has
+// stored that version.
 func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	out, needed := wire.StoredResults{Complete: true}, false
 	var until time.Time

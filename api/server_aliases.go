@@ -50,7 +50,7 @@ var ErrBadTokens = auth.ErrBadTokens
 // ParseTokens parses "token:role,token:role". Errors wrap ErrBadTokens.
 func ParseTokens(text string) (Tokens, error) { return auth.ParseTokens(text) }
 
-// NewAccess returns an Access that accepts both tokens, the static tokens from RC_TOKENS, and the
+// NewAccess returns an Access that accepts the given static tokens (from RC_TOKENS) as well as the
 // tokens stored in the cluster state. table returns this controller's copy of that state, and must
 // not block.
 func NewAccess(tokens Tokens, table func() *fsm.View, logger *slog.Logger) *Access {

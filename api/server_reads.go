@@ -170,8 +170,8 @@ func takeSlot(ctx context.Context) error {
 	err := turnOf(ctx).Wait(ctx)
 	stop()
 	if err == nil {
-		// stop gives up the slot if it blocks on writing to a slow client. Take it again in that
-		// case.
+		// The call to stop releases the slot if it has to wait for a write to a slow client.
+		// Reacquire the slot in that case.
 		err = turnOf(ctx).Wait(ctx)
 	}
 	return slotError(err)

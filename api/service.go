@@ -77,9 +77,9 @@ func (s *server) setService(ctx context.Context, c *call, in wire.ServiceRequest
 }
 
 // setBack rolls a service back to the configuration of one of its earlier jobs, and returns the new
-// job. The arguments serves and in are the earlier job's service options and submission. The list
-// of users who may call the service is not rolled back, because the owner may have removed someone
-// since then.
+// job. The last two arguments are the earlier job's service options and its submission request. The
+// list of users who may call the service is not rolled back, because the owner may have removed
+// someone since then.
 func (s *server) setBack(ctx context.Context, c *call, v *view, serves *model.Serves, in wire.SubmitRequest) (any, error) {
 	request := wire.ServiceRequest{Job: in, Ready: serves.Ready, YieldAfterSeconds: serves.YieldAfterMS / 1000}
 	if current := v.Service(serves.Service); current != nil {

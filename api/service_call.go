@@ -35,9 +35,9 @@ type CallSessions interface {
 // called concurrently.
 type Gateway struct{ inner *gateway.Gateway }
 
-// callShare sets how many of a controller's connections requests to services may use: 1/32 of the
-// connection limit. They also get the unused part of the quarter that is meant for job submissions,
-// if that quarter is more than maxSubmits allows.
+// callShare sets the connection budget for requests to services: 1/32 of the controller's
+// connection limit. A quarter of that limit is meant for job submissions. If maxSubmits keeps
+// submissions from using their whole quarter, the remainder is added to the budget.
 const callShare = 32
 
 // NewGateway returns a proxy for requests to services, to be stored in Config.Gateway. It needs no
@@ -142,7 +142,7 @@ func (s *server) call(w http.ResponseWriter, r *http.Request, who Identity, to g
 }
 
 // heldByCaller detects a job that blocks the service that it is calling. It returns a device that
-// the job caller occupies and that the named service is queued for, or "" if there is none.
+// the calling job occupies and that the named service is waiting for, or "" if there is none.
 func (s *server) heldByCaller(ctx context.Context, name string, caller model.JobRef) string {
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.Service(name) == nil {

@@ -10,7 +10,8 @@ import (
 )
 
 // electionWriteBudget is how long a Raft log write may take for an election to finish within its
-// first timeout. At multiplier 1, that timeout is 400 ms, and an election waits for six writes.
+// first timeout. With --raft-multiplier set to 1, that timeout is 400 ms. An election waits for six
+// writes.
 const electionWriteBudget = 400 * time.Millisecond / 6
 
 // stalledElections explains why controllers that are running have no leader: their elections fail,

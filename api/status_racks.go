@@ -113,8 +113,8 @@ func (v *view) offerMassPermit(problems []wire.Problem) {
 }
 
 // repeatsRack reports whether rc status can omit an event because it already reports the outage of
-// a whole rack. That is the case if the event takes a device in that rack out of service, or
-// returns it, because of lost contact with its host.
+// a whole rack. That is the case if the event concerns a device in that rack, and its reason is
+// lost contact with the device's host.
 func (v *view) repeatsRack(r *eventlog.Record) bool {
 	a := v.Agent(r.Host)
 	return a != nil && a.SilentRack != "" && r.Device != "" && r.Reason == model.ReasonWorkerLost.String()

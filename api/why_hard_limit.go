@@ -37,7 +37,7 @@ func (w *limitWaits) includes(v *view, j *model.Job) bool {
 	if w.known == nil {
 		*w = limitWaits{counted: v.Counted(), reached: map[string]bool{}, known: map[limitShape]bool{}}
 		if r := v.Reservation(); r != nil && r.Promise {
-			w.counted[v.Job(r.Job).Submitter] += int64(len(r.Devices)) // an upper bound
+			w.counted[v.Job(r.Job).Submitter] += int64(len(r.Devices)) // may overcount the user's GPUs
 		}
 	}
 	shape := limitShape{

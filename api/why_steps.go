@@ -15,8 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// addSteps fills out with the history that rc why shows for the job or device that about selects.
-// It adds the last n changes (steps) that this controller knows of, and any gaps in that history.
+// addSteps stores in out the history that rc why shows for the job or device that the filter
+// selects. It adds the last n changes (steps) that this controller knows of, and any gaps in that
+// history.
 func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about LogFilter, n int) error {
 	walk, _ := s.newLogWalk() // ignore Raft log errors: the history is built from events
 	end, _ := eventlog.End(s.backend.Events())

@@ -245,6 +245,6 @@ func WithReason(text, reason string) string {
 	return text + ": " + reason
 }
 
-// Ended returns the sentence that says that job has ended. The argument how is the outcome, such as
-// "failed with exit code 1" (see model.Job.EndText), and may be empty.
+// Ended returns a sentence that reports the end of the named job. Its second argument is the
+// outcome, such as "failed with exit code 1" (see model.Job.EndText), and may be empty.
 func Ended(job, how string) Text { return Text{job + " ended", textfmt.AfterVerb("ended", how)} }

@@ -147,7 +147,7 @@ func (x *exchange) rewriteResponse(response *http.Response) error {
 		prefix := wire.ServicePrefix + x.Service.Name
 		location = belowPrefix(location, response.Request, prefix)
 		if x.keyed && !strings.HasPrefix(location, prefix) {
-			location = "" // on a redirect to another host, clients drop Authorization but not API keys
+			location = "" // a client would send its API key header to the other host
 		}
 		h.Set("Location", location)
 	}

@@ -26,7 +26,7 @@ func refuseScrape(s *model.Service, call wire.ServiceCall) *wire.ServiceRefusal 
 	return refusal(wire.CodeServiceUnavailable, 0, "service %q is sleeping, and a request for /metrics does not wake it; request another path first", s.Name)
 }
 
-// uses records the last request that counted as activity for each service. Such a request restarts
+// uses holds, for each service, the last request that counted as activity. Such a request restarts
 // a service that was stopped for being idle, or keeps a running one from being stopped. Only the
 // leader records requests.
 type uses struct {

@@ -73,7 +73,7 @@ type Change struct {
 // Event is one effect of applying a Raft log entry, such as a job ending.
 type Event struct {
 	Kind     EventKind `json:"event,omitempty"`
-	Host     string    `json:"host,omitempty"` // HostEvent relies on this following Kind in the JSON
+	Host     string    `json:"host,omitempty"` // must directly follow Kind in the JSON; see HostEvent
 	Job      string    `json:"job,omitempty"`
 	Devices  []string  `json:"devices,omitempty"`
 	Command  int       `json:"command,omitempty"` // position in the entry of the command that caused the event
