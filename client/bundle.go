@@ -75,9 +75,9 @@ const (
 	// at once, and each connection that is not kept costs a new handshake. The other four are for
 	// the command's remaining requests.
 	idleConnections = 12
-	// leaderFrom is the number of objects (pieces of file data) from which an upload goes directly
-	// to the leader. A follower that forwards the upload could receive each object twice: once from
-	// the client, and again through replication.
+	// leaderFrom is a threshold: an upload of at least this many objects (pieces of file data) goes
+	// directly to the leader. A follower that forwards the upload could receive each object twice:
+	// once from the client, and again through replication.
 	leaderFrom = 8
 	// objectTimeout is how long an object upload may stall. Controllers apply the same limit.
 	objectTimeout = 2 * time.Minute

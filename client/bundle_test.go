@@ -93,9 +93,9 @@ func TestAnUploadSendsSeveralObjectsAtOnceAndAnUnchangedTreeNeedsOneRequest(t *t
 
 func TestAnUploadContinuesWithANewLeader(t *testing.T) {
 	for name, failure := range map[string]http.HandlerFunc{"killed": drop, "stopped": hang} {
-		// The upload must complete wherever the first leader fails. after is how many requests that
-		// leader serves: it fails at the manifest (0), the first piece of data (1), a later piece
-		// (5), or the poll for replication (9).
+		// The upload must complete no matter at which step the first leader fails. The loop
+		// variable is the number of requests that this leader serves: it fails at the manifest (0),
+		// the first piece of data (1), a later piece (5), or the poll for replication (9).
 		for _, after := range []int64{0, 1, 5, 9} {
 			bubble(t, func(t *testing.T, n *network) {
 				var served atomic.Int64

@@ -17,7 +17,7 @@ type Clock struct {
 
 	mu       sync.Mutex // guards the fields below
 	reported time.Time  // zero before the first response
-	received time.Time  // when the response with the time in reported arrived, on the local monotonic clock
+	received time.Time  // when the reported time arrived, by the local monotonic clock
 }
 
 // Now returns the time of the cluster, to about one second.

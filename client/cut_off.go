@@ -20,10 +20,11 @@ import (
 // addresses. Four covers the other members of a five-controller cluster.
 const maxDiscovered = 4
 
-// discoverLeader asks the controller from for the leader's address, so that the client can bypass a
-// controller that is cut off from the leader. It returns nil if from is in contact with the leader,
-// or if the client already has that address. Sending the client's token to the new address is safe,
-// because both connections use TLS and verify the controller's certificate.
+// discoverLeader asks the given controller for the leader's address, so that the client can bypass
+// a controller that is cut off from the leader. It returns nil if the given controller is in
+// contact with the leader, or if the client already has that address. Sending the client's token to
+// the new address is safe, because both connections use TLS and verify the controller's
+// certificate.
 func (c *Client) discoverLeader(ctx context.Context, from *node) *node {
 	if from.url.Scheme != "https" || c.dialController != nil {
 		return nil
@@ -82,10 +83,11 @@ func (c *Client) bypass(ctx context.Context, n *node) {
 // led reports whether the responding controller has a leader.
 func (a answer) led() bool { return a.header.Get(wire.HeaderLeader) != "" }
 
-// readFromLed looks for a fresher response than original, which came from a controller without a
-// leader. It repeats the read concurrently at every other controller, including the leader if from
-// knows its address. It returns the first response from a controller that has a leader, or else
-// original and from.
+// readFromLed looks for a fresher response than original, which came from the given controller
+// while it had no leader. It repeats the read concurrently at every other controller, including the
+// leader if the given controller knows its address. It returns the first response from a controller
+// that has a leader, along with that controller. If there is none, it returns the original response
+// and controller.
 func (c *Client) readFromLed(ctx context.Context, r *call, original answer, from *node) (answer, *node) {
 	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
 	defer cancel()

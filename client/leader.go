@@ -52,7 +52,8 @@ func (c *Client) preferLeader(ctx context.Context) {
 func (c *Client) Prepare(ctx context.Context, n int) {
 	c.preferLeader(ctx)
 	for range min(n, objectsAtOnce) {
-		// Reading the responses is deferred so that each request has to open its own connection.
+		// Leave the responses unread until Prepare returns. Their connections stay busy, so each
+		// request has to open a new one.
 		resp, err := c.open(ctx, ctx, c.preferred(), &call{method: http.MethodGet, path: pathHealth}, func() {})
 		if err != nil {
 			return

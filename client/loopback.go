@@ -48,9 +48,9 @@ func (n *node) address() string {
 	return n.url.Host
 }
 
-// withFallbacks adds the addresses that are not configured to nodes. If the client's current first
-// choice is a loopback address or a leader address learned from another controller, that address
-// goes first. The remaining loopback addresses go last.
+// withFallbacks extends nodes with addresses that the user did not configure. If the client's
+// current first choice is a loopback address or a leader address learned from another controller,
+// that address goes first. The remaining loopback addresses go last.
 func (c *Client) withFallbacks(nodes []*node) []*node {
 	preferred := c.preferred()
 	if preferred.discovered {

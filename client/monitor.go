@@ -228,9 +228,10 @@ func (r *round) whySilent(n *node) error {
 	return nil
 }
 
-// replacement returns the controller to use instead of an unreachable one. That is the leader if it
-// has answered the monitor, or else responded, the controller that has just answered. The leader is
-// better because a follower needs an extra connection to forward each stream.
+// replacement returns the controller to use instead of an unreachable one. It prefers the leader,
+// because a follower needs an extra connection to forward each stream. If the leader has not
+// answered the monitor or is unreachable too, it returns its last argument, the controller that has
+// just responded.
 func (r *round) replacement(nodes []*node, responded *node) *node {
 	for _, n := range nodes {
 		if r.terms[n] > 0 && n.id() == r.latest.ID && r.whySilent(n) == nil {
@@ -240,7 +241,7 @@ func (r *round) replacement(nodes []*node, responded *node) *node {
 	return responded
 }
 
-// update runs change, which modifies r after a response from the controller by. It then notifies
+// update runs change, which modifies r after a response from the given controller. It then notifies
 // the client calls that are using a controller that has just become unreachable. If the client's
 // first choice of controller is unreachable, update first switches to one that is known to respond,
 // because the next address in the list may be in the same failed rack.

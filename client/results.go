@@ -104,8 +104,9 @@ func (c *Client) ResultsObject(ctx context.Context, readerID string, part model.
 }
 
 // UploadResults is like StoreBundle, but uploads a job's result files. A host calls it when the
-// leader has requested the upload u. It sets the Results flag in the manifest, which changes the
-// manifest's hash and therefore the bundle ID, so pass the returned ID to ReportResults.
+// leader has requested the upload u. UploadResults sets the Results flag in the manifest, which
+// changes the manifest's hash and therefore the bundle ID, so pass the returned ID to
+// ReportResults.
 func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source BundleSource) (StoredBundle, error) {
 	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
 	if u.Part != model.PartPaths {

@@ -91,7 +91,7 @@ type search[T any] struct {
 	// unexpected CA. A cluster that was rebuilt after a total loss has such a certificate until its
 	// backup is restored.
 	awaitRestore bool
-	// discover, if not nil, asks the controller from for the leader's address, and returns it as
+	// discover, if not nil, asks the given controller for the leader's address, and returns it as
 	// one more node to try, or nil. It runs in the background once all nodes have failed or
 	// stalled.
 	discover func(ctx context.Context, from *node) *node
@@ -150,9 +150,9 @@ func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected 
 	})
 }
 
-// untilIdle returns how much longer at least one attempt counts as active, or 0 if none does. An
-// attempt is active for the duration fresh after sending its request, and for the duration idle
-// after each sign of progress. Attempts that are waiting for permission to send, or whose
+// untilIdle returns how much longer at least one attempt counts as active, or 0 if none does. The
+// two durations say how long an attempt stays active: fresh applies after it sends its request, and
+// idle after each sign of progress. Attempts that are waiting for permission to send, or whose
 // controller was reported as unreachable, are ignored.
 func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (left time.Duration) {
 	for i, s := range state {

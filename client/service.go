@@ -29,7 +29,8 @@ type ServiceOptions struct {
 
 // SetService creates and starts a service. If the caller already owns a service with this name, its
 // job is replaced. SetService does not wait for the service to become ready. The host substitutes
-// {port} in o.Command and o.Env, and sets PORT. It retries and fails in the same way as Submit.
+// {port} in o.Command and o.Env, and sets PORT. SetService retries and fails in the same way as
+// Submit.
 func (c *Client) SetService(ctx context.Context, name string, o SubmitOptions, s ServiceOptions) (*wire.Service, error) {
 	o.Submitter = cmp.Or(o.Submitter, c.submitter)
 	if err := cmp.Or(o.check(), SubmitOptions{Command: slices.Concat([]string{name, s.Ready}, s.Share)}.check()); err != nil {

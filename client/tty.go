@@ -51,8 +51,8 @@ func (c *Client) AttachTTY(ctx context.Context, jobID string, term TTY) error {
 	return err
 }
 
-// forwardResizes turns each terminal resize notification on from into a value on to, the channel
-// type that Attach expects. It returns when from is closed or ctx ends.
+// forwardResizes relays terminal resize notifications to a channel of os.Signal, the type that
+// Attach expects. It returns when the source channel is closed or ctx ends.
 func forwardResizes(ctx context.Context, from <-chan struct{}, to chan<- os.Signal) {
 	for {
 		select {

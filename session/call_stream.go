@@ -278,7 +278,8 @@ func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context)
 	pipe(in.stream, host.stream, head)
 }
 
-// pipe copies data until either side fails or from ends. It prepends head to the first write.
+// pipe copies data until a read or write fails, or the reader reaches EOF. It prepends head to the
+// first write.
 func pipe(to io.Writer, from io.Reader, head []byte) {
 	buffer := callBuffers.Get().(*callBuffer)
 	defer callBuffers.Put(buffer)

@@ -79,8 +79,9 @@ func (h *Hub) aligned(desired []Desired, host string) []Desired {
 }
 
 // graceOf returns whether a job has been sent its grace signal (the warning to save a checkpoint
-// before it is stopped), as last reported by its host. current is true if the host was last heard
-// from more than reportTransit after the time at, or if the job has ended there.
+// before it is stopped), as last reported by its host. current reports whether that information is
+// up to date as of the given time. It is true if a message from the host arrived more than
+// reportTransit after that time, or if the job has ended on the host.
 func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceStep, current bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

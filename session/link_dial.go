@@ -75,8 +75,8 @@ func (d *dials) shut() {
 	d.wait.Wait()
 }
 
-// open returns a connection to the controller to, either a new one or one left over from an earlier
-// dial. It fails if the dial makes no progress for the duration idle.
+// open returns a connection to the target, either a new one or one left over from an earlier dial.
+// idle is how long the dial may go without progress before open fails.
 func (d *dials) open(ctx context.Context, to target, idle time.Duration, dial dialFunc) (net.Conn, error) {
 	if err := d.prepare(ctx, to, idle, dial); err != nil {
 		return nil, err

@@ -60,7 +60,7 @@ type watch struct {
 	connected bool
 
 	latest      wire.Announcement
-	since       time.Time         // when latest arrived or, just after reconnecting, when the connection last failed
+	since       time.Time         // when the last announcement arrived or the connection failed; see watches.set
 	followed    wire.Announcement // the last announcement acted on, which is not acted on again
 	unconfirmed int               // announcements acted on since a leader last accepted the agent
 	ignoreUntil time.Time

@@ -111,7 +111,8 @@ func (f *fleet) awaitAll(t *testing.T, leader *node, limit time.Duration) {
 	})
 }
 
-// busiest returns the largest number of times that fall within any window of length period.
+// busiest returns the largest number of the sorted timestamps that fall within any window of length
+// period.
 func busiest(times []time.Time, period time.Duration) (most int) {
 	for first, last := 0, 0; last < len(times); last++ {
 		for times[last].Sub(times[first]) > period {
