@@ -77,6 +77,10 @@ func writeManual(reference, dir, version string, at time.Time) error {
 // manual returns the pages of a program and of each of its commands, by their paths. reference is a result of
 // docs.CommandReference, and so the help of the program; one for another CPU could not print it here.
 func manual(reference, version string, at time.Time) (map[string]string, error) {
+	reference, err := expandCommonFlags(reference)
+	if err != nil {
+		return nil, err
+	}
 	sections := strings.Split(reference, "\n## ")
 	top := programSection.FindStringSubmatch(sections[0])
 	if top == nil || programs[top[1]].section == "" {
@@ -119,6 +123,38 @@ func manual(reference, version string, at time.Time) (map[string]string, error) 
 		pages[fmt.Sprintf("man%s/%s.%[1]s", p.section, page)] = b.String() + ".SH SEE ALSO\n" + seeAlso + "\n"
 	}
 	return pages, nil
+}
+
+var (
+	// commonSection matches the section that describes the flags that several commands share.
+	commonSection = regexp.MustCompile(`(?s)\n## Common flags\n.*?\|---\|---\|\n(?:\|[^\n]*\n)+`)
+	// commonRow has the name of a flag, and the text that distinguishes flags of the same name.
+	commonRow = regexp.MustCompile("(?m)^\\| (?:`-.`, )?`(--[\\w-]+)[^`]*`([^|]*) \\| .*\n")
+)
+
+// expandCommonFlags removes the section on common flags from reference, and replaces each
+// command's list of them with their rows, so that each manual page describes all of its flags.
+func expandCommonFlags(reference string) (string, error) {
+	rows := map[string]string{}
+	for _, m := range commonRow.FindAllStringSubmatch(commonSection.FindString(reference), -1) {
+		rows["`"+m[1]+"`"+m[2]] = m[0]
+	}
+	var b strings.Builder
+	for line := range strings.Lines(commonSection.ReplaceAllString(reference, "")) {
+		list, ok := strings.CutPrefix(line, "[Common flags](#common-flags): ")
+		if !ok {
+			b.WriteString(line)
+			continue
+		}
+		b.WriteString("| Flag | Description |\n|---|---|\n")
+		for name := range strings.SplitSeq(strings.TrimSpace(list), ", ") {
+			if rows[name] == "" {
+				return "", fmt.Errorf("the common flag %q has no description", name)
+			}
+			b.WriteString(rows[name])
+		}
+	}
+	return b.String(), nil
 }
 
 func pageName(command string) string { return strings.ReplaceAll(command, " ", "-") }

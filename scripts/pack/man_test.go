@@ -22,6 +22,25 @@ func TestHelpBecomesRoff(t *testing.T) {
 	}
 }
 
+func TestCommonFlagsReturnToTheirCommands(t *testing.T) {
+	const (
+		header = "| Flag | Description |\n|---|---|\n"
+		as     = "| `--as ID\\|NAME` | A. |\n"
+		text   = "| `-o`, `--output FORMAT` (default: text) | B. |\n"
+		table  = "| `-o`, `--output FORMAT` (default: table) | C. |\n"
+		common = "\n## Common flags\n\nText.\n\n" + header + as + text + table
+		ps     = "\n## rc ps\n\n"
+		list   = "[Common flags](#common-flags): `--as`, `--output` (default: text)\n"
+	)
+	got, err := expandCommonFlags(common + ps + list)
+	if want := ps + header + as + text; err != nil || got != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+	if _, err := expandCommonFlags(ps + list); err == nil {
+		t.Error("a flag without a description was accepted")
+	}
+}
+
 func TestEachCommandHasAManualPageWithItsFlags(t *testing.T) {
 	for name, p := range programs {
 		text, err := os.ReadFile("../../docs/reference/" + name + ".md")
@@ -33,8 +52,12 @@ func TestEachCommandHasAManualPageWithItsFlags(t *testing.T) {
 			t.Fatal(err)
 		}
 		page := func(command string) string { return pages["man"+p.section+"/"+pageName(command)+"."+p.section] }
+		expanded, err := expandCommonFlags(string(text))
+		if err != nil {
+			t.Fatal(err)
+		}
 		command := name
-		for line := range strings.Lines(string(text)) {
+		for line := range strings.Lines(expanded) {
 			if title, ok := strings.CutPrefix(line, "## "); ok {
 				command = strings.TrimSpace(title)
 				if !strings.Contains(page(name), roff(pageName(command))) || !strings.Contains(page(command), roff("--help")) {
