@@ -46,7 +46,7 @@ func (v *hostVolume) syncState() SyncState {
 	}
 	lock, err := volumedir.TryLockSync(v.path)
 	if err != nil {
-		return SyncInterrupted // no sync can be running if the lock is unusable
+		return SyncInterrupted // a sync would also fail to open the lock file
 	}
 	if lock == nil {
 		return SyncRunning

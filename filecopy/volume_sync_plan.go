@@ -15,8 +15,8 @@ import (
 // This file decides what a sync changes. It compares three versions of each path: the client's, the
 // one in the manifest, and the one on the host.
 
-// maxSources limits the number of sources in manifest.Header.Current. A source that has been
-// dropped from that set needs --force the next time it changes the volume.
+// maxSources limits the number of sources in manifest.Header.Current. At the limit, a sync forgets
+// all other sources. A forgotten source needs --force the next time it replaces or deletes a file.
 const maxSources = 256
 
 // volumeManifest is the host's manifest of a volume.

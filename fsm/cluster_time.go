@@ -57,7 +57,7 @@ func (v *View) TimeAfter(atMS, uptimeMS int64) int64 {
 }
 
 // TimeBefore returns the cluster time that lies uptimeMS before atMS, counting only uptime. It
-// skips the gaps in which the cluster had no leader.
+// skips gaps, in which all controllers were down or a clock was wrong.
 func (v *View) TimeBefore(atMS, uptimeMS int64) int64 {
 	startMS := atMS - uptimeMS
 	for _, g := range slices.Backward(v.meta.Gaps) {

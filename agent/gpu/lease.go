@@ -36,7 +36,8 @@ type lease struct {
 	// Used and Exact are as in the probe.Use before the lease.
 	Used  uint64 `cbor:"7,keyasint"`
 	Exact bool   `cbor:"8,keyasint"`
-	// Listed: a read has had the list of processes.
+	// Listed is set once the driver has returned the GPU's process list during this lease. A later
+	// read without that list then cannot prove that the job's processes are gone; see missedBy.
 	Listed bool `cbor:"9,keyasint"`
 	// Accounted is true as long as none of the lease's finished jobs can have left a process
 	// behind. JobEnded clears it, but only if the agent runs in a PID namespace (see namespace.go).

@@ -68,8 +68,9 @@ type Record struct {
 type Header struct {
 	// Source identifies the machine and directory from which the files were last uploaded.
 	Source string `cbor:"1,keyasint,omitempty"`
-	// Current is used only on the host. Its keys are the Source values of all syncs to the volume.
-	// A value is false if another source has changed the volume since that source's last sync.
+	// Current is used only on the host. Its keys are sources that have synced the volume, up to a
+	// limit. A value is false if another source has changed the volume since that source's last
+	// sync.
 	Current map[string]bool `cbor:"2,keyasint,omitempty"`
 	// Since is used only on the client, and is set if the uploaded files are unknown. The manifest
 	// then has no records, and any file modified after this time, in Unix nanoseconds, counts as

@@ -46,7 +46,8 @@ func TestLocalPackagesComeFirstAndArePartOfTheKey(t *testing.T) {
 		h.want(h.command(p, files, showPackages), "numpy=1 six=fork ", "not cached")
 		h.want(h.command(p, files, showPackages), "numpy=1 six=fork ", "")
 		h.want(h.command(p, withList("install numpy==2\n"+forkOfSix), showPackages), "numpy=2 six=fork ", "the local packages changed")
-		// Cloning the earlier environment would keep the fork of six, which is no longer listed.
+		// Cloning the earlier environment would keep packages that are no longer listed: first the
+		// fork of six, and in the next job the local version of numpy.
 		h.want(h.command(p, withList("install numpy==1\n"), showPackages), "numpy=1 six=2 ", "the local packages changed")
 		h.want(h.command(p, submitted{"lib/a": ""}, showPackages), "numpy=2 six=2 ", "the local packages changed")
 	}

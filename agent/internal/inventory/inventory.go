@@ -195,8 +195,8 @@ func ownerOf(home Home, s volumedir.Stored) volumedir.Owner {
 	return volumedir.Owner{Home: home.Dir, User: s.User()}
 }
 
-// isLow reports whether a disk is low on space or inodes. It requires more free inodes than
-// room.Disk.IsLow does, because volumes can hold millions of files.
+// isLow reports whether a disk is low on space or inodes. Unlike room.Disk.IsLow, it also requires
+// the free inodes of room.Disk.Headroom, because volumes can hold millions of files.
 func isLow(disk room.Disk) bool {
 	return disk.IsLow() || !disk.Free.Covers(disk.Headroom())
 }

@@ -103,8 +103,8 @@ func (inv *Inventory) usesOf(ctx context.Context, account string, l listing, isL
 }
 
 // isDue reports whether Usage should measure a volume again. A thousand hosts can mount the same
-// share, so unless the share is low on space, a host measures a volume there only after one of its
-// own jobs has used it.
+// share, so unless the share is low on space, a host measures a user's volumes there only after one
+// of its own jobs has used any of that user's volumes.
 func (inv *Inventory) isDue(state *accountState, f volumedir.Found, low, local bool) bool {
 	inv.mu.Lock()
 	defer inv.mu.Unlock()

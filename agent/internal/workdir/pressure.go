@@ -160,8 +160,9 @@ func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 }
 
 // freeReplaceable evicts all kinds of replaceable data until goal is reached. It returns true if
-// the goal was never reached, which means that no replaceable data is left. If it returns false,
-// some may remain even if space is short again by then, because running jobs keep writing.
+// the goal was never reached, so the pass has evicted all the replaceable data that it could. If it
+// returns false, some may remain even if space is short again by then, because running jobs keep
+// writing.
 func (r *relief) freeReplaceable(ctx context.Context, goal room.Space) (exhausted bool) {
 	r.reached = false
 	r.freeAnyFetched(ctx, goal)

@@ -147,7 +147,9 @@ func (x *exchange) rewriteResponse(response *http.Response) error {
 		prefix := wire.ServicePrefix + x.Service.Name
 		location = belowPrefix(location, response.Request, prefix)
 		if x.keyed && !strings.HasPrefix(location, prefix) {
-			location = "" // a client would send its API key header to the other host
+			// On a redirect to another host, clients drop the Authorization header, but would still
+			// send an API key header.
+			location = ""
 		}
 		h.Set("Location", location)
 	}

@@ -231,8 +231,8 @@ func isRewording(text string, old any) bool {
 // showed it further right.
 var leadingAuthor = regexp.MustCompile(`^by=(?:"[^"]*"|\S+)`)
 
-// resultsSubject matches the job name that old programs printed before advice about the job's
-// results. The current rc why omits that name.
+// resultsSubject matches the job name that old programs printed before a history step about the
+// job's results. The current rc why omits that name.
 var resultsSubject = regexp.MustCompile(`(^|; )(?:\S+'s job j-\d+|j-\d+ of \S+): ([^;]*\bresults\b)`)
 
 func reword(text string, phrases []rewording) string {
