@@ -20,9 +20,9 @@ import (
 const (
 	// inventoryTimeout exceeds the 3 s that the leader waits for a host.
 	inventoryTimeout = 5 * time.Second
-	// revokedInventoryTimeout applies after a token is revoked. It is shorter, because the
-	// administrator usually needs to run rc kill next. It still allows for the 0.5 s that a host
-	// may need to measure its volumes.
+	// revokedInventoryTimeout applies after a token is revoked. It is shorter, because after an
+	// urgent revocation the administrator usually needs to run rc kill next. It still allows for
+	// the 0.5 s that a host may need to measure its volumes.
 	revokedInventoryTimeout = 1500 * time.Millisecond
 )
 

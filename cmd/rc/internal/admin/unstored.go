@@ -85,8 +85,8 @@ type UnstoredOptions struct {
 	// unreachable host is replaced by a summary.
 	All bool
 	// ForRetire is set by rc retire, even without --yes, and makes the warning name every job. No
-	// command can list the jobs once the host is retired. Before that, only rc drain can, and it
-	// would drain the host.
+	// command can list the jobs once the host is retired. The only other command that lists them is
+	// rc drain, which would also drain the host.
 	ForRetire bool
 	// Retiring is set if the host is about to leave the cluster, so that rc can no longer copy files.
 	Retiring bool

@@ -29,7 +29,7 @@ func (q *inquiry) ignoredPath() Diagnosis {
 			if environment == "" {
 				return Diagnosis{Cause: IgnoredPath, Path: name}
 			}
-			// A job with a setup has its own .venv, so it does not miss the local one.
+			// A job with a setup has its own .venv, so it does not need the local one.
 			if q.Job.Setup == "" || path.Base(environment) != ".venv" {
 				return Diagnosis{Cause: LocalEnvironment, Path: environment}
 			}

@@ -151,7 +151,7 @@ func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
 // replacement is the part of a plan that changes checkpoints.
 type replacement struct {
 	steps   []fetchplan.Step // the writes
-	old     []rename         // the old files to move away before the writes
+	old     []rename         // the renames that move the old files away before any write
 	trashed []string         // the paths of the old files that go to the trash
 	remains []string         // the paths of the old files that nothing replaces
 }

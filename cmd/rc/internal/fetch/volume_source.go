@@ -20,8 +20,8 @@ type source struct {
 	Dir   string `json:"dir,omitempty"`
 	Host  string `json:"host,omitempty"`
 	Inode uint64 `json:"inode,omitempty"`
-	// Moves is how often the volume had moved before the download. A move changes Host and Inode,
-	// but keeps the files.
+	// Moves is how often the volume had moved when Host and Inode were recorded. A move changes
+	// both, but keeps the files.
 	Moves int `json:"moves,omitempty"`
 	// Name is the quoted project path of the volume's file, if the copy has an alternative name.
 	Name   string    `json:"name,omitempty"`

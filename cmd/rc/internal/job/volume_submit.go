@@ -296,8 +296,9 @@ func (r *Tracker) onVolumeHosts(selector string) string {
 // could share an output volume with them. The returned function waits for the list, which is
 // incomplete after an error.
 //
-// The listing times out even during an overload. The new job's heartbeats start only after the list
-// has been awaited, so a long wait would delay them.
+// Unlike lookups that use overload.WithTimeout, the listing does not wait out an overload. Submit
+// awaits the list after it has created the job, and the job's heartbeats start only when Submit
+// returns, so a long wait could let its session expire.
 func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() ([]wire.Job, error)) {
 	if !o.Volumes.HasOutputs() || r.Members != nil || r.Service != nil {
 		return func() ([]wire.Job, error) { return nil, nil }

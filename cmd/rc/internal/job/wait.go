@@ -55,8 +55,8 @@ func (r *Tracker) AwaitEnd() error {
 		return nil
 	}
 	ctx := r.ctx
-	// Limit the wait only if the job is known to be ending. If its output was lost or
-	// WaitForNetwork is set, it may still run for days.
+	// EndWait does not apply in two cases. If reading the output failed, the job may still run for
+	// days. With WaitForNetwork, rc must wait out a network outage of any length.
 	if !r.lost && !r.WaitForNetwork {
 		var cancel context.CancelFunc
 		ctx, cancel = overload.WithTimeout(ctx, EndWait)

@@ -37,8 +37,8 @@ type Summary struct {
 }
 
 // screenBatch is the number of added entries that are checked for credentials together. Each batch
-// runs git, so small batches are slow. But entries are counted only after their batch is checked,
-// so a single batch would report nothing if the check timed out.
+// runs git, so small batches are slow. But an added entry is counted only after its batch has been
+// checked, so with one unlimited batch, a check that timed out would report no additions.
 const screenBatch = 20000
 
 // Start compares dir with a manifest, until ctx ends. It closes the manifest. project is the root of

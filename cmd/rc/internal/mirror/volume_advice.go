@@ -345,7 +345,7 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 
 // isPersonal reports whether a local directory is in the user's home or beside the project at root.
 func isPersonal(root, dir string) bool {
-	// On error, home is "", which matches no directory below.
+	// After an error, home is "" and contains no absolute path.
 	home, _ := os.UserHomeDir()
 	return slices.ContainsFunc([]string{home, filepath.Dir(root)}, func(top string) bool {
 		relative, err := filepath.Rel(top, dir)

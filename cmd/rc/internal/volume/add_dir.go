@@ -49,8 +49,8 @@ func (a *adder) commandOn(hosts ...[]string) string {
 	return a.commandWith(func(o *AddOptions) { o.On = slices.Sorted(slices.Values(slices.Concat(hosts...))) })
 }
 
-// explainOmittedHosts tells the user which hosts the volume does not include, and why. It does
-// nothing if the user chose the hosts.
+// explainOmittedHosts tells the user which hosts a volume added with --dir does not include, and
+// why. It does nothing if the user chose the hosts.
 func (a *adder) explainOmittedHosts() {
 	chosenByUser := len(a.On) > 0 || a.Attach != ""
 	if a.Dir == "" || chosenByUser || len(a.entry.Hosts) == 0 {

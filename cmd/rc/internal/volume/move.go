@@ -76,7 +76,7 @@ func (m *mover) move(ctx context.Context, volumes []located, to string) (summary
 			summary = append(summary, failure.Moved{Path: m.shown(v.Path), Dir: v.Dir})
 			continue
 		}
-		// Another profile uses the same volume, so it already has a plan.
+		// Skip a volume that already has a plan, because another profile uses it too.
 		if slices.ContainsFunc(plans, func(p *movePlan) bool { return p.Dir == v.Dir }) {
 			continue
 		}

@@ -272,8 +272,8 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 			outdated = append(outdated, p.host)
 		}
 	}
-	// If the sync changes anything, also mark the known copies that this entry omits, as an entry
-	// on an older branch can.
+	// If the sync changes anything, the known copies that this entry does not list become outdated
+	// too. An entry on an older branch can omit some copies.
 	if len(outdated) > len(y.missed) {
 		outdated = append(outdated, slices.DeleteFunc(slices.Clone(v.copies.Hosts), v.IsOn)...)
 	}

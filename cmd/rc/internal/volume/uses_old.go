@@ -46,13 +46,15 @@ func (s *Session) usesOnOldCluster(ctx context.Context, v model.Volume) (found u
 	for _, service := range services {
 		mounts := slices.Contains(listed, wire.VolumeUser{Service: service.Name})
 		use := wire.VolumeUse{VolumeUser: wire.VolumeUser{Service: service.Name, Owner: service.Owner}, State: service.State}
-		// A service's volumes are visible only through its last job.
+		// The service list does not include volumes, so for the user's own services, read them from
+		// the last job.
 		if !mounts && service.Owner == s.Submitter && service.Job != "" {
 			j, err := s.Cluster.Client.Job(ctx, service.Job)
 			switch {
 			case errors.Is(err, client.ErrNotFound):
-				// The job has expired. If no host lists the volume's users either, assume that an
-				// active service uses it.
+				// The job has left the history. If no host lists the volume either, its users are
+				// unknown. To be safe, assume that the service is one, unless it is stopped or has
+				// failed.
 				mounts = !isListed && !startsOnlyOnRequest(use)
 			case err != nil:
 				return nil, err

@@ -51,7 +51,8 @@ func (s *Store) refresh(stored Checkout, dir, id string) (c Checkout, err error)
 	ctx, cancel := context.WithTimeout(context.Background(), refreshTimeout)
 	defer cancel()
 	err = s.UpdateCheckout(ctx, dir, func(updated *Checkout) { c = *updated })
-	// The error is harmless, because the new inode number matters only after a later rename.
+	// Unless the checkout was renamed, a failed update is harmless: the new inode number matters
+	// only after a later rename.
 	if err != nil && !renamed {
 		return stored, nil
 	}

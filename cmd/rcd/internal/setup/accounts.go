@@ -176,9 +176,9 @@ func (s *setup) directoryAdvice() string {
 		"use bin/rcd of a release, or install gcc and run ./scripts/build", s.SudoUser)
 }
 
-// mentionOwnAccounts warns that jobs run in separate accounts if the sudo user has a shared home
-// directory or a directory service account. Users at such a site probably expect jobs to run in
-// their own accounts.
+// mentionOwnAccounts warns that jobs run in separate accounts. It does so only if the sudo user has
+// a shared home directory or an account from a directory service, because users at such a site
+// probably expect jobs to run in their own accounts.
 func (s *setup) mentionOwnAccounts(ctx context.Context) {
 	person, err := s.LookupUser(s.SudoUser)
 	if err != nil {
