@@ -194,6 +194,7 @@ func TestRunbooks(t *testing.T) {
 	controllers := s.open("operate/controllers", "sudo ", "", "--name c2", "--name c9")
 	part("controllers", func() {
 		g := controllers
+		g.follow("Check disks and network", c1)
 		g.follow("Test a failover", c2)
 		c1.voters(3)
 		g.follow("Shut down a controller", c1)
@@ -267,7 +268,7 @@ func TestRunbooks(t *testing.T) {
 		finished := writer("true")
 		c2.must("rc wait " + finished)
 		g := s.open("operate/repair-host", "j-12", finished, "box", "far")
-		g.mentions = []string{"rc cp", "rc kill", "rc status"}
+		g.mentions = []string{"rc cp", "rc kill", "rc status", "rc why"}
 		// The du step runs on a host that stores no job's files.
 		g.follow("The disk is full", c1, c1, c1, far, c1)
 		c1.awaitOutput("rc status", "")
