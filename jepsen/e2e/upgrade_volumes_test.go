@@ -28,6 +28,7 @@ type busyUpgrade struct {
 	// whichever rc is currently in clientDir.
 	oldRC, newRC, installed colleague
 	clientDir               string
+	hadSync                 bool // whether the old version has rc volume sync and portable volume entries
 
 	dataDir  string // the dataset's directory on its hosts
 	version  int    // the dataset's current version
@@ -108,7 +109,7 @@ func TestABusyClusterWithVolumesIsUpgradedAsTheManualSays(t *testing.T) {
 		u.useNewCommands(steps)
 		u.sameTables("at the end")
 		u.checkNoCrash()
-	}, lastOfLevel8)
+	}, lastOfLevel8, lastOfLevel9)
 }
 
 func startBusyUpgrade(t *testing.T, old Binaries) *busyUpgrade {
@@ -119,6 +120,7 @@ func startBusyUpgrade(t *testing.T, old Binaries) *busyUpgrade {
 	u := &busyUpgrade{clientDir: t.TempDir(), upgrade: &upgrade{versions: &versions{Cluster: c, t: t, old: old},
 		before: &before, programs: map[*Proc]string{}, upgraded: map[*Proc]bool{}, shared: c.SharedDir()}}
 	u.stop, u.level = filepath.Join(u.shared, "stop"), u.featureLevel()
+	u.hadSync = u.level >= 9
 	for _, host := range c.Hosts {
 		u.install(old, host)
 		c.onHost(host, ownAccounts)
@@ -272,10 +274,10 @@ func (u *busyUpgrade) works(user colleague, script, pattern string) {
 func (u *busyUpgrade) stage(step string, upgraded, last *Node) {
 	u.WaitHosts()
 	u.t.Log("---", step, "and the old rc runs")
-	u.useProject(u.oldRC, u.copyDataset)
+	u.useProject(u.oldRC, u.updateWithOldRC)
 	u.administer(u.before, upgraded)
 	u.t.Log("---", step, "and the new rc runs")
-	u.useProject(u.newRC, u.syncDataset)
+	u.useProject(u.newRC, u.updateWithNewRC)
 	u.administer(u.Cluster, last)
 
 	u.round++
@@ -308,29 +310,39 @@ func (u *busyUpgrade) useProject(user colleague, update func()) {
 	u.works(user, "rc exec "+u.hold+" -- echo held", "held")
 }
 
-// copyDataset updates the dataset as the old rc's manual says.
-func (u *busyUpgrade) copyDataset() {
+const syncData = "rc volume sync data --yes"
+
+func (u *busyUpgrade) syncDataset(user colleague) {
+	u.syncing.Lock()
+	defer u.syncing.Unlock()
+	u.works(user, syncData, "up to date")
+	u.synced = true
+}
+
+// updateWithOldRC updates the dataset as the old rc's manual says.
+func (u *busyUpgrade) updateWithOldRC() {
+	if u.hadSync {
+		u.syncDataset(u.oldRC)
+		return
+	}
 	u.works(u.oldRC, fmt.Sprintf("rc cp data/ box:%s; rc cp data/ far:%[1]s", u.dataDir), "")
 }
 
-// syncDataset runs rc volume sync, and follows its advice if it refuses.
-func (u *busyUpgrade) syncDataset() {
-	const command = "rc volume sync data --yes"
-	if !u.upgraded[u.Hosts[0]] || !u.upgraded[u.Hosts[1]] {
-		byHand := u.newRC.says(125, command, `too old for rc volume sync.*: (rc cp .*)`)
+// updateWithNewRC runs rc volume sync, and follows its advice if it refuses.
+func (u *busyUpgrade) updateWithNewRC() {
+	hostsUpgraded := u.upgraded[u.Hosts[0]] && u.upgraded[u.Hosts[1]]
+	switch {
+	case u.hadSync, hostsUpgraded && !u.synced:
+		u.syncDataset(u.newRC)
+	case !hostsUpgraded:
+		byHand := u.newRC.says(125, syncData, `too old for rc volume sync.*: (rc cp .*)`)
 		u.works(u.newRC, strings.ReplaceAll(byHand, "FILE", "labels/version"), "")
-		return
+	default: // the old rc has overwritten a file that the manifest lists
+		u.syncing.Lock()
+		defer u.syncing.Unlock()
+		force := u.newRC.says(125, syncData, `another command changed.*: (rc volume sync data --force)`)
+		u.works(u.newRC, force+" --yes", "up to date")
 	}
-	u.syncing.Lock()
-	defer u.syncing.Unlock()
-	if !u.synced {
-		u.synced = true
-		u.works(u.newRC, command, "up to date")
-		return
-	}
-	// The old rc has overwritten a file that the manifest lists.
-	force := u.newRC.says(125, command, `another command changed.*: (rc volume sync data --force)`)
-	u.works(u.newRC, force+" --yes", "up to date")
 }
 
 // administer drains each host, and transfers leadership.
@@ -382,8 +394,10 @@ func (u *busyUpgrade) useNewCommands(steps int) {
 	})
 	u.works(user, "rc hosts; rc describe box", `(?s)DISK FREE.*ann +\d+\.\d MB`)
 
-	u.works(user, "rc volume add out --convert; rc volume add data --convert; ! grep rc-volumes .rc.yaml", "")
-	u.oldRC.says(2, "rc run true", "invalid volume")
+	if !u.hadSync {
+		u.works(user, "rc volume add out --convert; rc volume add data --convert; ! grep rc-volumes .rc.yaml", "")
+		u.oldRC.says(2, "rc run true", "invalid volume")
+	}
 
 	deleteOld := user.says(0, "rc volume move far out --yes", "old copy of out.*Delete it"+addStep)
 	u.works(user, deleteOld+" --yes", "deleted box:")
