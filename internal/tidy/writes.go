@@ -12,11 +12,15 @@ func hiddenWrites(syntax ast.Node) []ast.Stmt {
 	for node := range ast.Preorder(syntax) {
 		switch s := node.(type) {
 		case *ast.IfStmt:
-			if ignores([]ast.Expr{s.Cond}, s.Init) {
+			if ignores([]ast.Node{s.Cond}, s.Init) {
 				found = append(found, s)
 			}
 		case *ast.SwitchStmt:
 			if ignores(switchConditions(s), s.Init) {
+				found = append(found, s)
+			}
+		case *ast.TypeSwitchStmt:
+			if ignores([]ast.Node{s.Assign}, s.Init) {
 				found = append(found, s)
 			}
 		}
@@ -25,20 +29,22 @@ func hiddenWrites(syntax ast.Node) []ast.Stmt {
 }
 
 // switchConditions returns the tag of a switch statement and the expressions of its cases.
-func switchConditions(s *ast.SwitchStmt) []ast.Expr {
-	var conditions []ast.Expr
+func switchConditions(s *ast.SwitchStmt) []ast.Node {
+	var conditions []ast.Node
 	if s.Tag != nil {
 		conditions = append(conditions, s.Tag)
 	}
 	for _, clause := range s.Body.List {
-		conditions = append(conditions, clause.(*ast.CaseClause).List...)
+		for _, expr := range clause.(*ast.CaseClause).List {
+			conditions = append(conditions, expr)
+		}
 	}
 	return conditions
 }
 
 // ignores reports whether the conditions read none of the values that init assigns. A plain call
 // assigns nothing, so it is always ignored.
-func ignores(conditions []ast.Expr, init ast.Stmt) bool {
+func ignores(conditions []ast.Node, init ast.Stmt) bool {
 	var assigned []ast.Expr
 	switch s := init.(type) {
 	case nil:
@@ -49,8 +55,9 @@ func ignores(conditions []ast.Expr, init ast.Stmt) bool {
 		assigned = []ast.Expr{s.X}
 	}
 	for _, target := range assigned {
+		operand := types.ExprString(target)
 		for _, condition := range conditions {
-			if mentions(condition, types.ExprString(target)) {
+			if operand != "_" && mentions(condition, operand) {
 				return false
 			}
 		}
@@ -58,10 +65,10 @@ func ignores(conditions []ast.Expr, init ast.Stmt) bool {
 	return true
 }
 
-// mentions reports whether an expression contains an operand, such as "s.count" or "err".
-func mentions(expr ast.Expr, operand string) bool {
+// mentions reports whether a condition contains an operand, such as "s.count" or "err".
+func mentions(condition ast.Node, operand string) bool {
 	found := false
-	ast.Inspect(expr, func(node ast.Node) bool {
+	ast.Inspect(condition, func(node ast.Node) bool {
 		e, ok := node.(ast.Expr)
 		if ok && types.ExprString(e) == operand {
 			found = true
