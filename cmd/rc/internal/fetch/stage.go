@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -16,8 +17,12 @@ import (
 	"rcd/internal/filelock"
 )
 
-// lockPoll is how often a fetch retries the staging directory's lock.
-const lockPoll = 100 * time.Millisecond
+const (
+	// lockFile is the file in the staging directory that its user locks.
+	lockFile = "lock"
+	// lockPoll is how often a fetch retries that lock.
+	lockPoll = 100 * time.Millisecond
+)
 
 // stage is a temporary directory inside the destination that receives downloads. It survives an
 // interruption so that the next fetch can resume.
@@ -53,7 +58,7 @@ func (s *stage) tryLock() (bool, error) {
 	if err := makeRealDirectory(s.root, s.name, 0o700); err != nil {
 		return false, err
 	}
-	name := path.Join(s.name, "lock")
+	name := path.Join(s.name, lockFile)
 	if info, err := s.root.Lstat(name); err == nil && !info.Mode().IsRegular() {
 		if err := s.root.RemoveAll(name); err != nil {
 			return false, err
@@ -198,10 +203,29 @@ func (s *stage) hasFiles() (found bool) {
 // close unlocks and deletes the stage. If more results remain to be fetched, a stage that contains
 // downloads is left for the next fetch.
 func (s *stage) close(more bool) {
-	remove := !more || !s.hasFiles()
-	removed := remove && s.root.RemoveAll(s.name) == nil
+	if more && s.hasFiles() {
+		_ = s.lock.Close()
+		return
+	}
+	// Another fetch can take over the stage as soon as the lock file is gone. That file must
+	// therefore go last, and the directory only if it is still empty.
+	s.deleteContents()
+	lock := path.Join(s.name, lockFile)
+	err := s.root.Remove(lock)
 	_ = s.lock.Close()
-	if remove && !removed { // Windows cannot delete the lock file while it is open
-		_ = s.root.RemoveAll(s.name)
+	if err != nil && runtime.GOOS == "windows" { // Windows cannot delete a file while it is open
+		_ = s.root.Remove(lock)
+	}
+	_ = s.root.Remove(s.name)
+}
+
+// deleteContents deletes everything in the stage but its lock file. It ignores errors, because the
+// next fetch tolerates leftovers.
+func (s *stage) deleteContents() {
+	entries, _ := fs.ReadDir(s.root.FS(), s.name)
+	for _, e := range entries {
+		if e.Name() != lockFile {
+			_ = s.root.RemoveAll(path.Join(s.name, e.Name()))
+		}
 	}
 }

@@ -1,8 +1,10 @@
 package fetch
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 )
 
@@ -35,4 +37,38 @@ func TestAHardLinkInTheStageIsNotOverwritten(t *testing.T) {
 	must(t, os.Link(filepath.Join(p.dir, "train.py"), filepath.Join(p.dir, ".j-1.rc-part/.gitignore")))
 	p.start(1, "log", "job").fetch()
 	p.has("log:job train.py:mine")
+}
+
+// The stage of a volume can hold the only copy of a checkpoint that is being replaced.
+func TestAFetchThatEndsLeavesTheStageOfTheNextOneIntact(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer func() { _ = root.Close() }()
+	for round := range 4 {
+		first, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is still locked") })
+		must(t, err)
+		for i := range 200 { // deleting these takes long enough for the next fetch to interfere
+			must(t, first.writeFile(fmt.Sprint(round, "-", i), nil, 0o600))
+		}
+		var closing sync.WaitGroup
+		closing.Go(func() { first.close(false) })
+
+		next := &stage{root: root, name: first.name}
+		for locked := false; !locked; {
+			locked, err = next.tryLock()
+			must(t, err)
+		}
+		must(t, next.prepare())
+		must(t, next.writeFile("download", []byte("data"), 0o600))
+		closing.Wait()
+		for _, name := range []string{"download", "lock", gitignore} {
+			if _, err := root.Lstat(filepath.Join(next.name, name)); err != nil {
+				t.Fatalf("the first fetch deleted a file of the next one: %v", err)
+			}
+		}
+		next.close(false)
+		if _, err := root.Lstat(next.name); err == nil {
+			t.Fatal("the last fetch left its stage behind")
+		}
+	}
 }
