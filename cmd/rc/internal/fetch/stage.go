@@ -8,7 +8,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
@@ -208,24 +207,24 @@ func (s *stage) close(more bool) {
 		return
 	}
 	// Another fetch can take over the stage as soon as the lock file is gone. That file must
-	// therefore go last, and the directory only if it is still empty.
-	s.deleteContents()
-	lock := path.Join(s.name, lockFile)
-	err := s.root.Remove(lock)
-	_ = s.lock.Close()
-	if err != nil && runtime.GOOS == "windows" { // Windows cannot delete a file while it is open
-		_ = s.root.Remove(lock)
+	// therefore go last, and the directory only if it is still empty. The file is deleted while it
+	// is locked, which Windows also permits for files that os.Root has opened.
+	if s.deleteDownloads() {
+		_ = s.root.Remove(path.Join(s.name, gitignore))
+		_ = s.root.Remove(path.Join(s.name, lockFile))
 	}
+	_ = s.lock.Close() // NFS cannot delete a directory that contains an open file
 	_ = s.root.Remove(s.name)
 }
 
-// deleteContents deletes everything in the stage but its lock file. It ignores errors, because the
-// next fetch tolerates leftovers.
-func (s *stage) deleteContents() {
-	entries, _ := fs.ReadDir(s.root.FS(), s.name)
+// deleteDownloads deletes everything in the stage but its lock file and its .gitignore, which hides
+// any leftovers until the next fetch. It reports whether it has succeeded.
+func (s *stage) deleteDownloads() bool {
+	entries, err := fs.ReadDir(s.root.FS(), s.name)
 	for _, e := range entries {
-		if e.Name() != lockFile {
-			_ = s.root.RemoveAll(path.Join(s.name, e.Name()))
+		if e.Name() != lockFile && e.Name() != gitignore {
+			err = errors.Join(err, s.root.RemoveAll(path.Join(s.name, e.Name())))
 		}
 	}
+	return err == nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 )
@@ -71,4 +72,41 @@ func TestAFetchThatEndsLeavesTheStageOfTheNextOneIntact(t *testing.T) {
 			t.Fatal("the last fetch left its stage behind")
 		}
 	}
+}
+
+// A fetch can be killed at any point, and git or --sync can read the project at any time.
+func TestDownloadsStayIgnoredWhileTheStageIsDeleted(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer func() { _ = root.Close() }()
+	exists := (&destination{root: root}).exists
+	for range 4 {
+		s, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is still locked") })
+		must(t, err)
+		for i := range 200 {
+			must(t, s.writeFile(fmt.Sprint(i), nil, 0o600))
+		}
+		must(t, s.writeFile("weights", nil, 0o600)) // sorts last
+		var closing sync.WaitGroup
+		closing.Go(func() { s.close(false) })
+		for exists(filepath.Join(s.name, gitignore)) && exists(filepath.Join(s.name, "weights")) {
+			runtime.Gosched()
+		}
+		exposed := exists(filepath.Join(s.name, "weights"))
+		closing.Wait()
+		if exposed {
+			t.Fatal("the stage lost its .gitignore while it still contained a download")
+		}
+	}
+}
+
+// A fetch that is killed after it has deleted its journal leaves the discarded files behind.
+func TestDiscardedFilesOfAKilledFetchDoNotBlockTheNextReplacement(t *testing.T) {
+	v := newOutputVolume(t)
+	v.train("1", "m/config.json", "m/model.pt")
+	v.fetch()
+	v.write(discardDir+"/out/m/model.pt", "0")
+	v.train("2", "m/config.json", "m/model.pt")
+	v.fetch()
+	v.wantIn("out/m", "config.json=2 model.pt=2")
 }

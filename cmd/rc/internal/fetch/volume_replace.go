@@ -58,6 +58,9 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 		}
 		t.warn("an earlier fetch was interrupted while it replaced a checkpoint, so rc restored the previous files")
 	}
+	// Without a journal, these files are left over from a completed replacement. If they cannot be
+	// deleted, moveAway reports those that are in its way.
+	_ = t.to.root.RemoveAll(discardDir)
 	return unlock, nil
 }
 
