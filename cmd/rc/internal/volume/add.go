@@ -26,10 +26,12 @@ import (
 
 // AddOptions are the arguments of rc volume add.
 type AddOptions struct {
-	Path     string // relative to the current directory
-	On       []string
-	Dir      string
-	Mode     model.VolumeMode // the zero value keeps the mode of an existing entry, unless Writable is set
+	Path string // relative to the current directory
+	On   []string
+	Dir  string
+	// Mode is the requested mode. Its zero value, read-write, keeps the mode of an existing entry
+	// unless Writable is also set.
+	Mode     model.VolumeMode
 	Writable bool
 	// Attach is the location of an existing volume, as HOST:DIR.
 	Attach string
@@ -49,21 +51,23 @@ type adder struct {
 	AddOptions
 	// entry is the volume to add. It includes the location, even if .rc.yaml will only declare the
 	// volume.
-	entry     project.VolumeEntry
-	declared  bool // the location goes into the checkout's state, not into the file
+	entry project.VolumeEntry
+	// declared means that .rc.yaml gets only the path and mode, and that the location is stored in
+	// the checkout's state on this machine.
+	declared  bool
 	role      volumestate.Role
-	inFile    *model.Volume // the file's entry before this command, or nil
+	inFile    *model.Volume // the .rc.yaml entry before this command, or nil
 	listed    *model.Volume // the location before this command, or nil
-	others    model.Volumes // see readOthers
+	others    model.Volumes // the other volumes that the same jobs mount
 	dir       string        // entry.Dir with {user} expanded
 	local     string        // the absolute local path
 	contents  func() (*seed, error)
-	reviewed  bool // reviewUpload has confirmed the source
+	reviewed  bool // reviewUpload has already succeeded
 	mentioned bool // attachAdvice has returned its advice
 
 	// Only for a directory that rc does not manage:
 	survey          dirSurvey // empty unless chooseHosts has asked the hosts
-	first           hostCopy  // see warnOfSeparateDirs
+	first           hostCopy  // the first host checked by warnOfSeparateDirs
 	warnedOfAccount bool
 }
 

@@ -17,7 +17,7 @@ import (
 // This file contains the steps of rc volume add for a directory that rc does not manage, which is
 // usually on a shared file system.
 
-// dirSurvey sorts hosts by whether they have the directory of --dir.
+// dirSurvey groups hosts by whether they have the directory given with --dir.
 type dirSurvey struct {
 	having, lacking []string
 	// unchecked hosts did not answer. They may have another directory with the same name, so jobs

@@ -19,10 +19,10 @@ import (
 	"rcd/model"
 )
 
-// Clear deletes paths in volumes on all their hosts, or empties whole volumes. If oldHost is set,
-// it instead deletes the copies that a move has left on that host. It checks all paths and asks for
-// confirmation once before it deletes anything. The summary describes what was deleted, even if
-// there is an error.
+// Clear deletes the paths that the user typed from their volumes, on every host. A path that is a
+// volume's mount point empties that volume. If oldHost is set, it instead deletes the copies that a
+// move has left on that host. It checks all paths and asks for confirmation once before it deletes
+// anything. The summary describes what was deleted, even if there is an error.
 func (s *Session) Clear(ctx context.Context, typed []string, oldHost string) (summary string, _ error) {
 	all, err := s.deletionsOf(ctx, typed, oldHost)
 	if err != nil {
@@ -87,7 +87,8 @@ func (s *Session) deletionsOf(ctx context.Context, typed []string, oldHost strin
 	return all, nil
 }
 
-// locatePath returns the volume that contains a path, and the clean path in that volume.
+// locatePath returns the volume that contains a path, and the cleaned path relative to that volume
+// ("." for the volume itself).
 func (s *Session) locatePath(ctx context.Context, typed string) (v located, below string, err error) {
 	if typed == "" { // probably an unset shell variable
 		return v, "", &failure.Usage{Text: "the path is empty"}
@@ -107,8 +108,8 @@ func (s *Session) locatePath(ctx context.Context, typed string) (v located, belo
 	return v, filepath.ToSlash(below), err
 }
 
-// checkLeft rejects --on unless the path is a whole volume, and the checkout no longer uses oldHost
-// for that volume.
+// checkLeft validates rc volume clear --on oldHost. The path must be a whole volume (below is "."),
+// and the checkout must no longer use that volume on oldHost.
 func (s *Session) checkLeft(ctx context.Context, v located, below, oldHost string) error {
 	all, err := s.locate(ctx)
 	if err != nil {
@@ -136,7 +137,8 @@ func (s *Session) prepareDeletion(ctx context.Context, d *deletion) error {
 	if len(jobs) > 0 {
 		s.Warn(fmt.Sprintf("volume %q is in use by %s, which may still need these files", s.shown(d.entry.Path), s.nameUses(jobs)))
 	}
-	// For an old host, checkOldCopy has already verified that a current copy exists.
+	// With --on, skip the warning: checkOldCopy has already verified that the volume's current
+	// hosts have an up-to-date copy.
 	if d.oldHost == "" {
 		s.warnOfOnlyCopies(ctx, d)
 	}
@@ -209,8 +211,8 @@ func (s *Session) confirmDeletions(ctx context.Context, all []*deletion) error {
 
 const sharingWarning = "deleting files in a volume that this checkout "
 
-// confirmSharing makes s.Confirm mention the other checkouts that use a volume, until restore is
-// called.
+// confirmSharing wraps s.Confirm so that its prompts mention the other checkouts that use v.
+// Calling restore undoes the change.
 func (s *Session) confirmSharing(ctx context.Context, v model.Volume) (restore func(), _ error) {
 	others, err := s.sharing(ctx, v)
 	confirm := s.Confirm

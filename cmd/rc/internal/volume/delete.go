@@ -20,29 +20,33 @@ import (
 	"rcd/wire"
 )
 
-// This file deletes files in a volume, and decides which volumes a project may delete in.
+// This file deletes files inside a volume, after checking that the project is allowed to do so.
 
-// useRm is the next step after a refused deletion.
+// useRm is the advice that an error gives when rc refuses to delete files.
 const useRm = "use rm in a job or on the host"
 
 // deletion is a request to delete files in one volume.
 type deletion struct {
-	// entry is the volume with {user} not expanded. Its Hosts are those on which to delete.
+	// entry is the volume, with the {user} placeholder still in its Dir. Its Hosts are the hosts on
+	// which to delete.
 	entry model.Volume
-	dir   string // entry.Dir, expanded
-	// paths are clean paths in the volume, or "." for everything. None contains another.
+	dir   string // entry.Dir with {user} replaced
+	// paths are the cleaned paths to delete, relative to the volume, or "." for all its contents.
+	// No path is inside another.
 	paths []string
 	// oldHost is set when deleting the copy on a host that the volume has left. The volume's
 	// directory itself is then removed too.
 	oldHost string
 }
 
-// covers reports whether the deletion includes a clean path in the volume.
+// covers reports whether name, a cleaned path relative to the volume, is at or below one of
+// d.paths.
 func (d *deletion) covers(name string) bool {
 	return slices.ContainsFunc(d.paths, func(deleted string) bool { return isAtOrBelow(name, deleted) })
 }
 
-// add includes a clean path in the deletion.
+// add adds below, a cleaned path relative to the volume, to d.paths. It drops any path that is
+// inside another.
 func (d *deletion) add(below string) {
 	if !d.covers(below) {
 		d.paths = append(slices.DeleteFunc(d.paths, func(name string) bool { return isAtOrBelow(name, below) }), below)
@@ -51,7 +55,7 @@ func (d *deletion) add(below string) {
 
 func isAtOrBelow(name, dir string) bool { return dir == "." || model.Volume{Path: dir}.Contains(name) }
 
-// volume returns the volume with its Dir expanded.
+// volume returns the volume with {user} replaced in its Dir.
 func (d *deletion) volume() model.Volume { return model.Volume{Hosts: d.entry.Hosts, Dir: d.dir} }
 
 // describe formats paths, a nonempty subset of d.paths, for a message. It never abbreviates the
@@ -67,10 +71,10 @@ func (d *deletion) describe(paths []string) string {
 	return strings.Join(quoted, ", ") + " in " + d.volume().Location()
 }
 
-// checkDeletion limits a deletion to the hosts that have the volume, and returns the jobs that use it.
-// It fails unless, on every host, the volume is this project's own, is not reached through a symlink,
-// and has no other mount in the way. It refuses to empty a volume that a job uses. loadHosts must have
-// been called.
+// checkDeletion narrows d.entry.Hosts to the hosts that have the volume, and returns the jobs that
+// use the volume. It fails if, on any host, the project does not own the volume, or the deletion
+// would pass through a symlink or a mount point. It also refuses to empty a volume that a job uses.
+// The caller must call loadHosts first.
 func (s *Session) checkDeletion(ctx context.Context, d *deletion) (jobs uses, _ error) {
 	hosts, err := s.deletableHosts(ctx, d)
 	if err != nil {
@@ -118,8 +122,9 @@ func (s *Session) deletePath(ctx context.Context, d *deletion, below string) (fo
 	if err := fetch.KeepLocalCopies(d.dir, below); err != nil {
 		return false, err
 	}
-	// Call it again afterward for fetches that overlap the deletion. Ignore that error, because the
-	// first call protects all earlier fetches.
+	// Call KeepLocalCopies again after the deletion, to protect files that were being downloaded in
+	// the meantime. Its error can be ignored, because the first call protects all earlier
+	// downloads.
 	defer func() { _ = fetch.KeepLocalCopies(d.dir, below) }()
 	for _, host := range d.entry.Hosts {
 		err := s.Cluster.Client.AuditVolumeClearing(ctx, host, wire.VolumeClearing{Submitter: s.Submitter, Dir: d.dir, Path: below})
@@ -140,8 +145,8 @@ func (s *Session) deletePath(ctx context.Context, d *deletion, below string) (fo
 	return found, nil
 }
 
-// deletableHosts returns the hosts that have the volume. It fails unless the deletion is safe on all
-// of them, so that their copies stay identical.
+// deletableHosts returns the hosts that have the volume. It fails unless the deletion is safe on
+// all of them, because deleting on only some hosts would make the copies differ.
 func (s *Session) deletableHosts(ctx context.Context, d *deletion) (hosts []string, _ error) {
 	for _, host := range s.hostsOf(d.entry) {
 		status, err := s.inspect(ctx, host, d.dir, filecopy.VolumeQuery{})
@@ -169,7 +174,8 @@ func (s *Session) deletableHosts(ctx context.Context, d *deletion) (hosts []stri
 	return hosts, nil
 }
 
-// checkClear asks a host whether a symlink or a mount is in the way of a deletion.
+// checkClear returns an error if the host reports that deleting below, a path in the volume dir,
+// would pass through a symlink or a mount point.
 func (s *Session) checkClear(ctx context.Context, host, dir, below string) error {
 	err := s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
 		return filecopy.CheckClearVolume(ctx, conn, dir, below, o)

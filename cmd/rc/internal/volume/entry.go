@@ -78,8 +78,8 @@ func (a *adder) readEntry(ctx context.Context) error {
 		entry = a.File.Entries[at]
 		a.inFile = new(entry.Volume)
 	}
-	// Even if .rc.yaml has no entry, the state may have a location from another branch or an
-	// interrupted command.
+	// Even if .rc.yaml has no entry, the checkout's state may contain a location that was recorded
+	// on another branch or by an interrupted command.
 	v, err := a.locateEntry(ctx, entry)
 	if err != nil {
 		return err
@@ -98,8 +98,9 @@ func (a *adder) readEntry(ctx context.Context) error {
 	a.entry = project.VolumeEntry{Volume: v.current(), Profile: cmp.Or(a.Profile, entry.Profile)}
 	a.declared = !a.Shared && (v.declared || a.Convert || a.Attach != "")
 	if a.Convert && job.IsOwnDir(a.entry.Dir) && len(v.copies.Hosts) > 0 {
-		// The recorded hosts come from another checkout, which converting would redirect to this
-		// entry's hosts.
+		// If the entry lists none of the hosts that this machine has recorded for the volume,
+		// another checkout or branch uses the volume on those hosts. Converting would redirect it
+		// to this entry's hosts, so refuse.
 		if !slices.ContainsFunc(v.copies.Hosts, v.IsOn) {
 			current := model.Volume{Hosts: v.copies.Hosts, Dir: v.Dir}.Location()
 			return refuse("%s lists %s, but another checkout or branch uses that volume at %s. "+textfmt.Step+"Use that copy: %s",
@@ -178,22 +179,25 @@ func (a *adder) namesSomeListedHosts() bool {
 	return sameVolume && !slices.ContainsFunc(a.On, func(host string) bool { return !a.listed.IsOn(host) })
 }
 
-// sharedDir returns the directory for a new shared entry, which names its directory in .rc.yaml.
-// The result is the same in every clone. The hash separates unrelated projects with the same name,
-// even for a colleague who clones both and runs a job without rc volume add.
+// sharedDir returns the host directory for a volume whose location is written into .rc.yaml, as
+// with --shared. The result is the same in every clone. It includes a hash of the repository's
+// identity, so that unrelated projects with the same name get different directories, even for a
+// colleague who clones both and runs a job without rc volume add.
 func sharedDir(projectName, identity, mountPoint string) string {
 	return path.Join(volumedir.Parent, model.VolumeUser, volumeentry.DirName(projectName)+volumeentry.HashSuffix(identity), volumeentry.VolumeName(mountPoint))
 }
 
-// newDir returns a directory that no other volume has. It begins like sharedDir, so that the volumes
-// of one repository can be recognized by name.
+// newDir returns a directory that no other volume has. It is the result of sharedDir with a random
+// suffix on the project directory, so that the volumes of one repository can be recognized by name.
 func newDir(projectName, identity, mountPoint string) string {
 	parent, name := path.Split(sharedDir(projectName, identity, volumeentry.PortablePath(mountPoint)))
 	const randomLetters = 6 // 30 bits
 	return path.Join(path.Clean(parent)+"-"+strings.ToLower(rand.Text()[:randomLetters]), name)
 }
 
-// isManaged reports whether rc may create the directory, or adopt it without --dir.
+// isManaged reports whether the volume's directory is one that rc manages for this user, rather
+// than one that the user chose. rc may create a managed directory, or adopt an existing one without
+// --dir.
 func (a *adder) isManaged() bool { return a.Dir == "" && job.IsOwnDir(a.entry.Dir) }
 
 func (a *adder) checkMountPoint(ctx context.Context) error {
@@ -216,7 +220,8 @@ func (a *adder) checkMountPoint(ctx context.Context) error {
 	return job.CheckTracked(ctx, a.File.Root, model.Volumes{a.entry.Volume})
 }
 
-// readOthers locates the volumes that jobs get together with the new one.
+// readOthers sets a.others to the other volumes that a job would mount along with the new one: the
+// default entries, and the entries of the same profile.
 func (a *adder) readOthers(ctx context.Context) error {
 	seen := map[string]bool{a.entry.Path: true}
 	for _, e := range a.File.Entries {
@@ -251,7 +256,7 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 			return nil
 		}
 		if path.IsAbs(a.dir) && len(having) > 0 && len(a.survey.lacking) == 0 && len(having) <= model.MaxVolumeHosts {
-			a.entry.Hosts = having // explainOmittedHosts reports the others
+			a.entry.Hosts = having // explainOmittedHosts reports the hosts that did not answer
 			return nil
 		}
 		if having = slices.DeleteFunc(having, func(host string) bool { return !slices.Contains(candidates, host) }); len(having) > 0 {
@@ -302,8 +307,8 @@ func (a *adder) checkEntry(ctx context.Context) error {
 			return a.lostHostError(ctx, refuse("%v", err), a.On[0], a.commandWith(func(*AddOptions) {}))
 		case a.listed == nil:
 			return refuse("%v", err)
-		// Warn only if the volume has a reachable host. Otherwise, the error's advice to move
-		// volumes cannot work.
+		// Warn only if the volume has a reachable host. err advises moving volumes, which is
+		// impossible otherwise.
 		case !a.isStranded(*a.listed):
 			// This is not an error, because a project may move its volumes one at a time.
 			a.Warn("jobs cannot start yet: " + err.Error())

@@ -90,7 +90,8 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	return nil
 }
 
-// canSync reports whether rc volume sync keeps the whole volume up to date, as for a dataset.
+// canSync reports whether this is a managed data volume, which rc volume sync updates as a whole.
+// In an output volume, it syncs only the paths that the user names.
 func (a *adder) canSync() bool { return a.isManaged() && a.entry.Mode != model.VolumeOutputs }
 
 // suggestOverwrite prints the command that uploads the local directory, if that would change anything.
@@ -109,7 +110,8 @@ func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy
 			newer++
 		}
 	}
-	// Suggest a sync rather than rc cp, because a sync asks first and keeps checkpoints whole.
+	// Suggest a sync rather than rc cp, because a sync asks before it overwrites what jobs wrote,
+	// and guards against mixing the files of two checkpoints.
 	if differs && a.isManaged() {
 		text := "your local files differ. " + textfmt.Step + "To update the volume: "
 		if newer > 0 && a.entry.Mode == model.VolumeOutputs {

@@ -30,12 +30,13 @@ type StoredRow struct {
 	SharedWith []string `json:"shared_with,omitempty"`
 	Message    string   `json:"message,omitempty"` // the problem and the next step
 
-	// recorded are the volumes that jobs have used on a host that could not list them. Only
-	// administrators receive them.
+	// recorded is set only in a placeholder row. It lists the volumes that jobs are known to have
+	// used on the host. The cluster sends this list only to administrators.
 	recorded []wire.RecordedVolume
 }
 
-// isAmong reports whether rows, which come from the same listing as r, include its directory.
+// isAmong reports whether r is one of rows. It compares StoredVolume pointers, so r and rows must
+// come from the same listing.
 func (r StoredRow) isAmong(rows []StoredRow) bool {
 	return slices.ContainsFunc(rows, func(other StoredRow) bool { return other.StoredVolume == r.StoredVolume })
 }
@@ -46,7 +47,8 @@ func (r StoredRow) isSameDirectory(other StoredRow) bool {
 	return r.Dir == other.Dir && r.Inode == other.Inode
 }
 
-// markShared sets SharedWith.
+// markShared sets each row's SharedWith to the other hosts that list a directory with the same path
+// and inode number.
 func markShared(rows []StoredRow) {
 	type directory struct{ dir, inode string }
 	hosts := map[directory][]string{}
@@ -73,7 +75,7 @@ func hostsText(hosts []string) string {
 	return strings.Join(hosts, ",")
 }
 
-// Location returns HOST:DIR, as rc volume remove accepts it, or "" for an unknown row.
+// Location returns HOST:DIR, as rc volume remove accepts it, or "" for a placeholder row.
 func (r StoredRow) Location() string {
 	if r.StoredVolume == nil {
 		return ""

@@ -48,7 +48,7 @@ type Row struct {
 	Bytes   int64           `json:"bytes"`
 	Message textfmt.Message `json:"message,omitempty"` // the problem and the next step
 
-	missedSync bool // according to this machine's records
+	missedSync bool // this machine's records show that the copy missed a sync
 }
 
 // List returns a row for each volume of the project on each of its hosts. A volume for which the
@@ -89,8 +89,9 @@ func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
 }
 
 // measure returns the status and size of a copy. A host that runs 0.9.0 omits the sync state from
-// the status, so measure requests it with filecopy.TraceVolume, as a move does. Such a host cannot
-// tell whether an unfinished sync is still running, so it counts as interrupted.
+// the status, so measure requests it with filecopy.TraceVolume, as a move does. Such a host does
+// not report whether an unfinished sync is still running, so measure treats that sync as
+// interrupted.
 func (s *Session) measure(ctx context.Context, host, dir string) (filecopy.VolumeStatus, error) {
 	status, err := s.inspect(ctx, host, dir, filecopy.VolumeQuery{Count: true})
 	if err != nil || !status.Created || status.Sync != filecopy.SyncUnreported {
@@ -101,7 +102,8 @@ func (s *Session) measure(ctx context.Context, host, dir string) (filecopy.Volum
 		if traced.Trace.Syncing {
 			status.Sync = filecopy.SyncInterrupted
 		}
-		// A host this old does not support syncing either.
+		// A host that is too old for TraceVolume does not support syncing either, so it has no sync
+		// state to report.
 		if errors.Is(err, filecopy.ErrOldHost) {
 			return nil
 		}

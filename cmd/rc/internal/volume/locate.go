@@ -17,10 +17,10 @@ import (
 
 // located is one of the checkout's volumes at its current location.
 type located struct {
-	// Volume has its Dir expanded. Its Hosts include those whose copy is outdated.
+	// Volume has {user} replaced in its Dir. Its Hosts include the hosts whose copy is outdated.
 	model.Volume
-	// entry is the entry in .rc.yaml. If that only declares the volume, the checkout's location is
-	// filled in.
+	// entry is the volume's entry in .rc.yaml. If the file gives only a path and a mode, the hosts
+	// and directory are filled in from the checkout's state.
 	entry    project.VolumeEntry
 	declared bool // .rc.yaml names no directory
 	copies   volumestate.Copies
@@ -48,8 +48,8 @@ func (s *Session) state(ctx context.Context) (_ *volumestate.Store, err error) {
 	return s.store, err
 }
 
-// locate returns the volumes at the mount points that the user typed. Without any, it returns all
-// volumes for which the checkout has a location.
+// locate returns the volumes at the mount points that the user typed. If typed is empty, it returns
+// all volumes for which the checkout has a location.
 func (s *Session) locate(ctx context.Context, typed ...string) (all []located, _ error) {
 	entries := s.File.Entries
 	if len(typed) > 0 {

@@ -17,8 +17,10 @@ import (
 	"rcd/model"
 )
 
-// This file implements rc volume move. Jobs never have two separate writable copies, and the command
-// can be killed at any point, because it proceeds in this order:
+// This file implements rc volume move. Retiring a copy means renaming its directory, so that jobs
+// cannot mount it, and leaving a marker file that names the new host. The following order ensures
+// that jobs never have two separate writable copies, and that the command can be killed at any
+// point:
 //
 //  1. Copy the volume into the target's staging directory. Jobs can still use the source.
 //  2. Retire the source with a pending marker. From now on, no job can mount the volume.
@@ -76,7 +78,7 @@ func (m *mover) move(ctx context.Context, volumes []located, to string) (summary
 			summary = append(summary, failure.Moved{Path: m.shown(v.Path), Dir: v.Dir})
 			continue
 		}
-		// Skip a volume that already has a plan, because another profile uses it too.
+		// A volume appears more than once if several profiles use it. Plan its move only once.
 		if slices.ContainsFunc(plans, func(p *movePlan) bool { return p.Dir == v.Dir }) {
 			continue
 		}
@@ -110,7 +112,8 @@ func (m *mover) move(ctx context.Context, volumes []located, to string) (summary
 	return summary, nil
 }
 
-// prepare does the work on the target that does not affect jobs.
+// prepare readies the target host before switchOver retires the source. Usually, that means copying
+// the volume into the target's staging directory, while jobs can still use the source.
 func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 	to := p.target.host
 	if p.isLost {
@@ -133,7 +136,8 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 		if err := m.restore(ctx, p.Dir, p.target); err != nil {
 			return err
 		}
-		// Hosts that share the target's home now have the volume again, and must not be retired.
+		// Plan again. Restoring the target's copy has also restored it on any hosts that share the
+		// target's home directory, and the volume must not be retired on those hosts.
 		v := p.located
 		v.Hosts = append([]string{to}, hostNames(slices.Concat(p.current, p.outdated))...)
 		next, err := m.plan(ctx, v, to)
@@ -148,8 +152,8 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 			return p.target.err
 		}
 	}
-	// Remove the target from the outdated hosts now, or a repeated command would distrust the new
-	// copy.
+	// Remove the target from the recorded list of outdated hosts now. Otherwise, if this command
+	// were interrupted and repeated, it would treat the new copy as outdated.
 	if slices.Contains(p.copies.Outdated, to) {
 		if err := m.record(ctx, p.Dir, []string{to}, hostNames(slices.Concat(p.current, p.outdated))); err != nil {
 			return err
@@ -272,7 +276,8 @@ func (m *mover) rollBack(ctx context.Context, p *movePlan, hosts []string) {
 	}
 }
 
-// explainSuspension warns if an error leaves the volume unavailable, and returns the error.
+// explainSuspension returns err, after warning if the failed move has left the source retired. Jobs
+// then cannot use the volume until the user finishes or cancels the move.
 func (m *mover) explainSuspension(p *movePlan, err error) error {
 	if suspended := only(p.current, site.isSuspended); len(suspended) > 0 {
 		m.Warn(fmt.Sprintf("jobs cannot use volume %q until its move is finished or canceled; no files were lost. "+textfmt.Step+"Finish it: %s"+textfmt.Step+"Cancel it: %s",
@@ -317,7 +322,8 @@ func (m *mover) markCurrent(ctx context.Context, dir, host string) error {
 	})
 }
 
-// warnOfVolumesLeftBehind warns if no host has all volumes that jobs need.
+// warnOfVolumesLeftBehind warns about each volume that jobs need but that is not on the move's
+// target host. A job cannot start until all its volumes are on one host.
 func (s *Session) warnOfVolumesLeftBehind(ctx context.Context, to string) {
 	// Ignore the error, which the next submission reports.
 	all, _ := s.locate(ctx)

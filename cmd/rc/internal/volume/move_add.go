@@ -55,7 +55,8 @@ func (s *Session) checkNotSuspended(sites []site, name string) error {
 }
 
 // checkLeaving refuses to take a volume away from a host while a job or service refers to it, or if
-// that would redirect another volume.
+// recording the change would redirect another volume with the same directory name (see
+// checkNoNamesake).
 func (a *adder) checkLeaving(ctx context.Context) error {
 	if a.listed == nil || a.store.Expand(*a.listed).Dir != a.dir {
 		return nil
@@ -85,8 +86,9 @@ func (a *adder) checkLeaving(ctx context.Context) error {
 	return a.mover().checkUnused(ctx, old)
 }
 
-// statusAfterMove returns the volume's status on a host from which it has moved to the hosts in to.
-// With --attach, it returns an error that suggests the new location instead.
+// statusAfterMove handles a host that reports that the volume has moved to the hosts in to. It
+// returns the volume's status on that old host. With --attach, it instead returns an error that
+// suggests attaching the new location.
 func (a *adder) statusAfterMove(ctx context.Context, host string, to []string) (filecopy.VolumeStatus, error) {
 	if a.Attach != "" {
 		attach := a.commandWith(func(o *AddOptions) { o.Attach = model.Volume{Hosts: to, Dir: a.dir}.Location() })
@@ -195,8 +197,8 @@ func (a *adder) copyExisting(ctx context.Context, host string) (copied bool, _ e
 	unlisted := hostNames(only(copies, func(s site) bool { return !a.entry.IsOn(s.host) }))
 	return true, a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) {
 		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
-		// Record that the volume has left the unlisted hosts, because later syncs will not update
-		// their copies.
+		// If hosts that the entry does not list have copies too, record that the volume has left
+		// those hosts, because later syncs will not update their copies.
 		if len(unlisted) > 0 && a.listed != nil && !a.relocates() {
 			c.MoveTo(unlisted, a.entry.Hosts)
 		}
@@ -234,7 +236,8 @@ func (a *adder) startAgain(ctx context.Context, target site, others []site) erro
 	return a.mover().restore(ctx, a.dir, target)
 }
 
-// copyBetweenHosts adds a copy of a read-only volume.
+// copyBetweenHosts copies a read-only volume to the host named by to. current are the existing
+// up-to-date copies, which must be identical.
 func (a *adder) copyBetweenHosts(ctx context.Context, current []site, to string) error {
 	m, source := a.mover(), current[0]
 	differs, err := m.compare(ctx, a.dir, current, true)

@@ -23,10 +23,11 @@ import (
 // too old for volumes, but it may support every other volume command.
 var errCannotMove = errors.New("rcd is too old to move volumes; ask an operator to upgrade that host")
 
-// hostOperation is an operation of package filecopy.
+// hostOperation is a call to package filecopy over a connection to one host.
 type hostOperation = func(io.ReadWriteCloser, filecopy.Options) error
 
-// mover works on the copies of volumes. Tests replace its functions.
+// mover inspects, copies and retires a volume's copies on the hosts. Tests replace its function
+// fields with mocks.
 type mover struct {
 	*Session
 	connect func(ctx context.Context, host string, operation hostOperation) error
@@ -144,8 +145,9 @@ func (m *mover) survey(ctx context.Context, v model.Volume) (sites []site) {
 }
 
 // probeShared returns the sites that share the target's directory, for example in a home directory
-// on NFS. It creates a probe on the target and checks which sites see it. Inode numbers are no
-// proof, because separate disks can assign the same ones.
+// on NFS. It creates a temporary probe file in the target's directory and checks which sites see
+// that file. Comparing inode numbers would not be enough, because separate disks can assign the
+// same numbers.
 func (m *mover) probeShared(ctx context.Context, dir, target string, sites []site) (shared []site, err error) {
 	if len(sites) == 0 {
 		return nil, nil
@@ -242,7 +244,8 @@ func isSameEntry(a, b filecopy.VolumeEntry) bool {
 	return a.Mode == b.Mode && sameVersion(a, b)
 }
 
-// relay streams a part of a volume from one host to another, through this machine.
+// relay streams one of a volume's directories (see filecopy.VolumePart) from one host to another,
+// through this machine.
 func (m *mover) relay(ctx context.Context, dir, from string, fromPart filecopy.VolumePart, to string, toPart filecopy.VolumePart) (filecopy.Result, error) {
 	var result filecopy.Result
 	var targetErr error
@@ -253,7 +256,8 @@ func (m *mover) relay(ctx context.Context, dir, from string, fromPart filecopy.V
 		pushed, restart := false, false
 		o.Relay = func(ctx context.Context, push func(io.ReadWriteCloser) error) error {
 			targetErr = m.on(ctx, to, func(conn io.ReadWriteCloser, _ filecopy.Options) error {
-				// This is a retry, but the first attempt has already consumed the source's stream.
+				// If push has already run, this call is a retry after a broken connection. The
+				// first attempt has consumed the source's stream, so the whole relay must restart.
 				if restart = pushed; restart {
 					return conn.Close()
 				}
@@ -275,8 +279,8 @@ func (m *mover) relay(ctx context.Context, dir, from string, fromPart filecopy.V
 	return result, explainInexact(cmp.Or(err, targetErr))
 }
 
-// deliver creates the volume on a host as an exact copy of source, together with rc's own files
-// about it, such as the manifest. It also succeeds if the volume has appeared on that host in the
+// deliver creates the volume on a host as an exact copy of source, together with rc's metadata
+// files, such as the manifest. It also succeeds if the volume has appeared on that host in the
 // meantime, so the caller must compare the two copies.
 func (m *mover) deliver(ctx context.Context, dir string, source site, to string) (filecopy.Result, error) {
 	if _, err := m.relay(ctx, dir, source.host, filecopy.PartSide, to, filecopy.PartSide); err != nil {

@@ -35,18 +35,19 @@ func (s *Session) isHostDrained(name string) bool {
 	return state == wire.HostDraining || state == wire.HostDrained
 }
 
-// isStuck reports whether a job waits for hosts that accept no jobs, so that waiting for it cannot help.
+// isStuck reports whether a job is not running, and can start only on hosts that are drained,
+// draining or unreachable. Advising the user to wait for such a job would not help.
 func (s *Session) isStuck(u wire.VolumeUse) bool {
 	acceptsJobs := func(host string) bool { return !s.isHostDrained(host) && s.hostState(host) != wire.HostUnreachable }
 	return u.State != wire.UseRunning && len(u.Hosts) > 0 && !slices.ContainsFunc(u.Hosts, acceptsJobs)
 }
 
-// survivors returns the hosts that are not lost.
+// survivors returns the hosts that are still in the cluster and not unreachable.
 func (s *Session) survivors(hosts []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), s.isHostLost)
 }
 
-// isStranded reports whether all hosts of a volume are lost.
+// isStranded reports whether every host of a volume is unreachable or no longer in the cluster.
 func (s *Session) isStranded(v model.Volume) bool {
 	return len(v.Hosts) > 0 && len(s.survivors(v.Hosts)) == 0
 }
@@ -55,16 +56,18 @@ func (s *Session) isStranded(v model.Volume) bool {
 // deletes files.
 type recovery struct {
 	lost     []string // the hosts that are unreachable or not in the cluster
-	replaced []string // quoted paths of the volumes that start again from local files
-	absent   []string // those among them that are read-only and have no local files
+	replaced []string // quoted paths of the volumes to recreate from local files
+	absent   []string // the replaced volumes that are read-only and have no local files
 
-	// The commands run in this order, because rc refuses a new volume that shares no host with the others.
+	// These are the suggested commands, in the order in which they must run. Lost volumes are
+	// forgotten and the rest are relocated first, because rc refuses to create a volume that shares
+	// no host with the checkout's other volumes.
 	forget, relocate, create []string
 }
 
-// lostHostError returns an error that suggests the commands for continuing on the host to, followed
-// by the commands in then. It returns err unchanged unless a lost host prevents the checkout's jobs
-// from running there.
+// lostHostError returns an error that suggests the commands to set up the checkout's volumes on the
+// host named by to, followed by any commands in the then argument. It returns err unchanged unless
+// a lost host prevents the checkout's jobs from running on the new host.
 func (s *Session) lostHostError(ctx context.Context, err error, to string, then ...string) error {
 	volumes, _ := s.locate(ctx) // the caller has its own error to report
 	var r recovery
@@ -87,7 +90,7 @@ func (s *Session) lostHostError(ctx context.Context, err error, to string, then 
 	return refuse("%s. "+textfmt.Step+"Continue on %s: %s", text, to, strings.Join(slices.Concat(r.forget, r.relocate, r.create, then), " && "))
 }
 
-// planRecovery adds the commands for one volume.
+// planRecovery adds to r the commands that make v available on the host named by to.
 func (s *Session) planRecovery(ctx context.Context, r *recovery, v located, to string) {
 	slot := s.File.SourceOf(v.entry).Slot
 	hosts := append(s.survivors(v.Hosts), to)
@@ -112,8 +115,9 @@ func (s *Session) planRecovery(ctx context.Context, r *recovery, v located, to s
 		r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove"))
 		return
 	}
-	// For a shared entry, create the volume as a declared one, and only then share it. That gives
-	// it a new directory, so the records of the lost volume do not apply to it.
+	// The entry names its directory in .rc.yaml. Remove that location, create the volume without
+	// one, and only then write the new location to the file with --shared. The volume thus gets a
+	// new directory name, to which the records of the lost volume do not apply.
 	r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove", "--yes"))
 	r.create = append(r.create, add("--shared"))
 }
@@ -127,8 +131,8 @@ func (a *adder) explainLostHost(ctx context.Context, err error) error {
 	return a.lostHostError(ctx, err, targets[0])
 }
 
-// checkOnApplies refuses rc volume add --on without a path if a volume already exists on other
-// hosts. In that form, the flag only chooses the hosts for new volumes.
+// checkOnApplies validates --on for rc volume add without a path. In that form, --on only chooses
+// the hosts for new volumes, so it must not name a host that an existing volume is not on.
 func (a *adder) checkOnApplies(ctx context.Context) error {
 	at := slices.IndexFunc(a.On, func(host string) bool { return !a.listed.IsOn(host) })
 	if at < 0 {

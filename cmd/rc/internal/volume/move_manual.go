@@ -103,8 +103,8 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	return nil
 }
 
-// explainRetired returns the error for rc volume clear --on if rc volume move has already moved the
-// volume away from that host.
+// explainRetired returns the error for rc volume clear --on HOST when rc volume move has already
+// moved the volume off that host.
 func (s *Session) explainRetired(ctx context.Context, host, dir string) error {
 	old := s.mover().trace(ctx, host, dir, "")
 	switch {

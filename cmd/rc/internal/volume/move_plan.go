@@ -21,17 +21,18 @@ import (
 type movePlan struct {
 	located
 	target site
-	// sites are the volume's recorded hosts, the hosts that their markers lead to, and any other
-	// host on which a search found a copy.
+	// sites contains the volume's state on its recorded hosts, on the hosts that their move markers
+	// point to, and on any other host where a search found a copy.
 	sites []site
 
-	// current are the identical copies to retire. The first is the source. outdated are retired too, but
-	// never read. Neither contains the target or a host that shares its directory.
+	// current and outdated are the copies to retire. The current copies are identical, and the
+	// first is the source of the move. The outdated copies are never read. Neither list contains
+	// the target, or a host that shares the target's directory.
 	current, outdated []site
-	shared            []site // these hosts see the target's directory
+	shared            []site // the hosts that share the target's directory
 
 	arrival  arrival
-	isChosen bool // rc did not create the directory
+	isChosen bool // the user chose the directory; rc did not create it
 	isLost   bool // the recorded hosts have no copy, so the plan uses one that may be older
 
 	sent    int64    // see failure.Moved
@@ -50,7 +51,8 @@ const (
 	isAbandoned                // the only remaining copy is an old one on the target
 )
 
-// changesHosts reports whether the plan copies, retires or revives any files.
+// changesHosts reports whether the plan changes anything on the hosts, by copying, retiring,
+// restoring or adopting a managed directory.
 func (p *movePlan) changesHosts() bool {
 	if p.isChosen {
 		return false
@@ -128,8 +130,8 @@ func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, erro
 
 // checkNoNamesake refuses to move a volume if this machine's record for its directory describes a
 // different volume. That can happen if two projects use the same directory name on different hosts.
-// Recording the move would then redirect the other project's jobs too. v must have its Dir
-// expanded, and include the target among its hosts.
+// Recording the move would then redirect the other project's jobs too. The caller must replace
+// {user} in v.Dir, and include the target in v.Hosts.
 func (m *mover) checkNoNamesake(ctx context.Context, v model.Volume, to string) error {
 	store, err := m.state(ctx)
 	if err != nil {
@@ -157,7 +159,9 @@ func (m *mover) checkNoNamesake(ctx context.Context, v model.Volume, to string) 
 	return nil
 }
 
-// checkAnswers refuses a move while a host that jobs could still use has not answered.
+// checkAnswers refuses a move if the query of one of the sites failed, because jobs could still use
+// the copy there. It only warns about a host that has left the cluster, or an unreachable host that
+// was merely the target of an unfinished move.
 func (m *mover) checkAnswers(sites []site) error {
 	for _, s := range sites {
 		switch {

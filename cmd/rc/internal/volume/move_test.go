@@ -35,7 +35,8 @@ type mockHosts struct {
 	homes map[string]string
 	down  map[string]error
 	calls int
-	// fault can replace the connection of a call, and returns the error to report after the call.
+	// fault, if set, injects a failure into the host call with the given number. It can replace the
+	// call's connection, and returns the error to report after the call.
 	fault func(call int, conn *net.Conn) error
 }
 
@@ -55,7 +56,7 @@ func (h *mockHosts) connect(ctx context.Context, host string, operation hostOper
 	if h.down[host] != nil {
 		return h.down[host]
 	}
-	h.t.Setenv("HOME", h.homes[host]) // Serve reads it once, before its first reply
+	h.t.Setenv("HOME", h.homes[host]) // Serve reads HOME once, before its first reply
 	here, there := net.Pipe()
 	ended := make(chan struct{})
 	go func() {
@@ -131,7 +132,8 @@ func (h *mockHosts) live() (hosts []string) {
 	return hosts
 }
 
-// wantOnly requires that one host has the volume, with the given contents and its manifest.
+// wantOnly fails the test unless host alone has the volume, with the given contents and its
+// manifest.
 func (h *mockHosts) wantOnly(host, contents string) {
 	h.t.Helper()
 	if live := h.live(); !slices.Equal(live, []string{host}) {
@@ -145,7 +147,7 @@ func (h *mockHosts) wantOnly(host, contents string) {
 	}
 }
 
-// laptop is a machine whose project lists the volume on some hosts.
+// laptop simulates a user's machine. Its project has one volume entry, listed.
 type laptop struct {
 	*mover
 	h        *mockHosts
@@ -227,7 +229,7 @@ func TestAMoveSurvivesAKillAtEveryStep(t *testing.T) {
 		name      string
 		copies    []string
 		outdated  []string
-		bytes     int // how much the killed connection transfers first
+		bytes     int // bytes that the connection transfers before it is killed
 		next      string
 		elsewhere bool // the next command runs on another machine
 	}{
@@ -396,7 +398,7 @@ func TestAVolumeMovesBackWithoutItsOldFiles(t *testing.T) {
 	h.check(os.RemoveAll(h.path("far", "run")))
 	want := h.contents(h.path("far"))
 	l.mustMove("third")
-	h.laptop("box").mustMove("box") // it follows two markers
+	h.laptop("box").mustMove("box") // follows the markers from box to far to third
 	h.wantOnly("box", want)
 	if volumedir.IsHalfSynced(h.path("box")) {
 		t.Error("a side file of the earlier copy remains")
@@ -414,7 +416,7 @@ func TestAMoveAcceptsOnlyAnIdenticalDirectoryOnTheTarget(t *testing.T) {
 	want := h.contents(h.path("far"))
 	l.mustMove("far")
 	h.wantOnly("far", want)
-	l.mustMove("third") // rc now manages it
+	l.mustMove("third") // works because rc manages the adopted directory
 }
 
 func TestHostsThatShareAHomeOnlyChangeTheLocation(t *testing.T) {

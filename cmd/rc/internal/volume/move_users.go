@@ -9,8 +9,9 @@ import (
 )
 
 // checkNoUsers refuses to move a volume while a job or an active service refers to it, because a
-// job's specification contains the location of its volumes. v.Dir must be expanded. Stopped and
-// failed services only cause a warning, and mentioned tracks them so that each is reported once.
+// job's specification contains the location of its volumes. The caller must replace {user} in
+// v.Dir. A stopped or failed service only causes a warning. The mentioned map records the names of
+// those services, so that each is reported once.
 func (s *Session) checkNoUsers(ctx context.Context, v model.Volume, mentioned map[string]bool) error {
 	all, err := s.usesOf(ctx, v)
 	if err != nil {

@@ -16,17 +16,19 @@ import (
 	"rcd/model"
 )
 
-// This file decides whether a volume belongs to this checkout. A host only records which user
-// created a directory, and an entry in .rc.yaml can name any of that user's volumes.
+// This file decides whether a volume belongs to this checkout. The host cannot decide that, because
+// it records only which user created a directory. Nor is an entry in .rc.yaml proof, because it can
+// name any of that user's volumes.
 
-// slotOf returns the slot for a volume's mount point outside any profile.
+// slotOf returns the key under which the checkout's state records v's mount point, with the profile
+// left empty.
 func (s *Session) slotOf(v model.Volume) volumestate.Slot {
 	return s.File.SourceOf(project.VolumeEntry{Volume: v}).Slot
 }
 
-// noteEntry records the checkout's role for an entry that names a directory. It ignores errors, so
-// that such entries also work without a writable home directory. In that case, owns relies on the
-// directory's name.
+// noteEntry records how the checkout came to use v, for a .rc.yaml entry that names its directory.
+// It ignores errors, so that such entries also work without a writable home directory. Without the
+// record, the owns method can judge only by the directory's name.
 func (s *Session) noteEntry(ctx context.Context, v model.Volume, role volumestate.Role) {
 	if store, err := s.state(ctx); err == nil {
 		_ = store.UpdateCheckout(ctx, s.File.Checkout, func(c *volumestate.Checkout) { c.NoteEntry(s.slotOf(v), v, role) })
@@ -39,9 +41,10 @@ func (s *Session) claim(ctx context.Context, v model.Volume, host string) {
 	s.noteEntry(ctx, v, volumestate.Created)
 }
 
-// owns reports whether the checkout may delete files in a volume. v.Dir must not be expanded.
-// Either the checkout must have created or attached the volume for this mount point, or the
-// volume's directory must be the one that rc volume add --shared would choose.
+// owns reports whether the checkout may delete files in a volume. It may if it created or attached
+// the volume for this mount point, or if the volume's directory is the one that rc volume add
+// --shared would choose. The caller must leave the {user} placeholder in v.Dir, because v.Dir is
+// compared with directory names that contain the placeholder.
 func (s *Session) owns(ctx context.Context, v model.Volume, host string) bool {
 	name, identity := worktree.Identity(ctx, s.File.Root)
 	beforeFirstCommit := sharedDir(filepath.Base(s.File.Root), s.File.Root, v.Path)
@@ -62,8 +65,9 @@ func (s *Session) owns(ctx context.Context, v model.Volume, host string) bool {
 	if slices.ContainsFunc(own.Locations, isThis) {
 		return true
 	}
-	// Two clones can create the directory of one entry on different hosts, so the host matters,
-	// unless the volume was moved.
+	// The remaining case is an entry that names its directory in .rc.yaml. Two clones can create
+	// that directory on different hosts, so the checkout must have a record for this host, or for a
+	// host from which the volume was moved.
 	hosts := []string{host}
 	if copies, err := store.Copies(store.Expand(v).Dir); err == nil && slices.Contains(slices.Concat(copies.Hosts, copies.Left), host) {
 		hosts = append(hosts, copies.Left...)
@@ -75,7 +79,8 @@ func (s *Session) owns(ctx context.Context, v model.Volume, host string) bool {
 }
 
 // sharing describes who else uses a volume, as in "shares with /home/ann/exp". It returns "" if
-// nothing suggests that the volume is shared. v.Dir must not be expanded.
+// nothing suggests that the volume is shared. The caller must leave the {user} placeholder in
+// v.Dir, because the checkouts' records contain it too.
 func (s *Session) sharing(ctx context.Context, v model.Volume) (string, error) {
 	store, err := s.state(ctx)
 	if err != nil {

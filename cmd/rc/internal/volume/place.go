@@ -44,10 +44,11 @@ func (s *Session) AddAll(ctx context.Context, o AddOptions) (string, error) {
 	return strings.Join(summaries, "; "), nil
 }
 
-// slot identifies the entry in the checkout's state.
+// slot returns the key under which the checkout's state records this entry.
 func (a *adder) slot() volumestate.Slot { return a.File.SourceOf(a.entry).Slot }
 
-// chooseRole decides what the checkout's state will say about the volume.
+// chooseRole returns the role to record for the volume: whether the checkout created it, attached
+// it, or uses a directory that the user chose.
 func (a *adder) chooseRole(ctx context.Context) volumestate.Role {
 	sameDir := a.listed != nil && a.listed.Dir == a.entry.Dir
 	switch {
@@ -115,8 +116,8 @@ func (a *adder) relocates() bool {
 }
 
 // recordsHosts reports whether the command should record the volume's hosts for all checkouts and
-// branches on this machine. It should not if it only repeats an entry that names a directory in
-// .rc.yaml, because that entry may be outdated.
+// branches on this machine. It returns false if the hosts were merely read from .rc.yaml, because
+// that file may be outdated.
 func (a *adder) recordsHosts() bool {
 	moves := a.relocates() && a.listed.Dir == a.entry.Dir
 	return job.IsOwnDir(a.entry.Dir) && (moves || a.declared || a.Attach != "")
@@ -134,15 +135,16 @@ func (a *adder) recordHosts(ctx context.Context) error {
 }
 
 // attachAdvice returns the commands that would attach an existing volume instead of creating a new
-// one. Later calls return nil. Without this advice, a script that adds volumes in each new clone
-// would silently upload the same data again.
+// one. It gives the advice only once per volume, and returns nil afterward. Without this advice, a
+// script that adds volumes in each new clone would silently upload the same data again.
 func (a *adder) attachAdvice(ctx context.Context, host string) []string {
 	if a.listed != nil || !a.declared || a.mentioned {
 		return nil
 	}
 	a.mentioned = true
 	found := a.Cluster.FindAttachable(ctx, a.store, a.slot())
-	// An older host cannot list its volumes, but the directory for --shared is predictable.
+	// An older host cannot list its volumes, so also check the directory that --shared would use,
+	// whose name is predictable.
 	name, identity := worktree.Identity(ctx, a.File.Root)
 	shared := a.store.Expand(model.Volume{Hosts: []string{host}, Dir: sharedDir(name, identity, a.entry.Path)})
 	if !slices.ContainsFunc(found, func(other job.Attachable) bool { return other.Dir == shared.Dir }) {
@@ -185,9 +187,9 @@ func (a *adder) explainLocation(ctx context.Context) {
 	}
 }
 
-// Forget removes the checkout's location for the volume at a typed mount point, and returns a
-// summary. It deletes no files, now or in a later fetch, and works without the volume's hosts. The
-// volume stays declared in .rc.yaml, where an entry that names a directory becomes a declaration.
+// Forget removes the checkout's location for the volume at the mount point that the user typed, and
+// returns a summary. It deletes no files, makes later fetches keep the downloaded files, and does
+// not contact the volume's hosts. The entry stays in .rc.yaml, but is reduced to its path and mode.
 func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
 	found, err := s.locate(ctx, typed)
 	if err != nil {

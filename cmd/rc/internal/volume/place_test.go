@@ -39,7 +39,8 @@ func TestForgettingAVolumeNeedsNoHost(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		// Forget asks for confirmation only if it edits the committed file.
+		// Forget asks for confirmation only if it must edit .rc.yaml, which is the case for an
+		// entry that names a directory.
 		if strings.Contains(entry, "=") {
 			if _, err := s.Forget(t.Context(), "out"); !errors.Is(err, declined) {
 				t.Errorf("%s: got %v, want a question", entry, err)

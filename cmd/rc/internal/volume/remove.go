@@ -18,8 +18,9 @@ import (
 	"rcd/wire"
 )
 
-// This file deletes whole volumes. The leader and the host repeat its checks, except for the
-// confirmation, the checkout's ownership and the search for other copies.
+// This file deletes whole volumes. The cluster's leader and the host repeat most of the checks made
+// here. Only the client asks for confirmation, checks that the checkout owns the volume, and looks
+// for other copies.
 
 const seeAll = textfmt.Step + "See: rc volume list --all"
 
@@ -96,7 +97,8 @@ func (r StoredRow) isNamedBy(named volumedir.Stored) bool {
 
 // checkNotOnlySource refuses to delete the source of an unfinished move unless another current copy
 // remains. The source has been renamed like a retired copy, so the user may mistake it for a
-// leftover. s.state must have been called.
+// leftover. doomed are the rows to delete, and all is the full listing. The caller must first call
+// s.state, which sets s.store.
 func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error {
 	copies, err := s.store.Copies(r.VolumeDir)
 	if err != nil {
@@ -115,14 +117,15 @@ func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error
 		r.Location(), command("volume", "remove", hosts+":"+r.VolumeDir, "--delete"))
 }
 
-// isCurrent reports whether r is a volume, as opposed to an old or partial copy of one.
+// isCurrent reports whether r is a live volume or the source of an unfinished move, as opposed to
+// an old or partial copy.
 func (r StoredRow) isCurrent() bool {
 	return r.State == wire.VolumeLive || r.State == wire.VolumeMoving
 }
 
 // checkNotShared refuses to delete r if a host that the user has not named shares, or may share,
-// the same directory. r would look like a spare copy, although it is the only one. s.state must
-// have been called.
+// the same directory. The user might take r for a spare copy, although deleting it would delete the
+// volume on that host too. The caller must first call s.state, which sets s.store.
 func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string, all []StoredRow) error {
 	if others := slices.DeleteFunc(slices.Clone(r.SharedWith), named.IsOn); len(others) > 0 {
 		named.Hosts = slices.Sorted(slices.Values(slices.Concat(named.Hosts, others)))
@@ -146,9 +149,9 @@ func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string
 	return nil
 }
 
-// mayHide reports whether r is the placeholder for a host's incomplete listing, and dir is missing
-// from that listing although the host is known to use it. hosts are the volume's hosts according to
-// this machine's records.
+// mayHide reports whether r's host may have the directory dir without having listed it. That is the
+// case if r is the placeholder for an incomplete listing, dir is missing from that listing, and the
+// host is known to use dir. hosts are the volume's hosts according to this machine's records.
 func (r StoredRow) mayHide(dir string, hosts []string, all []StoredRow) bool {
 	isListed := func(other StoredRow) bool {
 		return other.Host == r.Host && other.StoredVolume != nil && other.Dir == dir
@@ -208,8 +211,8 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 		}
 		doomed = append(doomed, rows...)
 	}
-	// This also detects directories that the listing omits, such as a symlink or another user's
-	// directory.
+	// Besides checking that the deletion is allowed, deletableHosts finds directories that the
+	// listing omits, such as a symlink or another user's directory.
 	hosts, err := s.deletableHosts(ctx, &deletion{entry: v.current(), dir: v.Dir, paths: []string{"."}})
 	if errors.Is(err, errUnknownHost) {
 		return "", fmt.Errorf("%w. %s", err, forget)
@@ -285,7 +288,8 @@ func pick(all []StoredRow, host, account string, matches func(StoredRow) bool) (
 	return rows, nil
 }
 
-// deleteStored asks for confirmation, and deletes directories. all is the listing that contains them.
+// deleteStored asks for confirmation, and deletes the directories in doomed. all is the full
+// listing from which they were selected.
 func (s *Session) deleteStored(ctx context.Context, doomed, all []StoredRow) error {
 	var described []string
 	for i, r := range doomed {
@@ -346,7 +350,8 @@ func (s *Session) describeDoomed(r StoredRow, doomed, all []StoredRow) string {
 	return fmt.Sprintf("%s (%s)", r.Location(), strings.Join(facts, ", "))
 }
 
-// checkoutsUsing describes the checkouts on this machine that use a volume. state must have been called.
+// checkoutsUsing describes the checkouts on this machine that use a volume. The caller must first
+// call s.state, which sets s.store.
 func (s *Session) checkoutsUsing(dir string) (facts []string) {
 	isThis := func(l volumestate.Location) bool { return s.store.Expand(model.Volume{Dir: l.Dir}).Dir == dir }
 	for _, c := range s.store.Checkouts() {
@@ -363,8 +368,9 @@ func (s *Session) deleteOnHost(ctx context.Context, r StoredRow) error {
 		if err := fetch.KeepLocalCopies(r.VolumeDir, "."); err != nil {
 			return err
 		}
-		// Call it again afterward for fetches that overlap the deletion. Ignore that error, because
-		// the first call protects all earlier fetches.
+		// Call KeepLocalCopies again after the deletion, to protect files that were being
+		// downloaded in the meantime. Its error can be ignored, because the first call protects all
+		// earlier downloads.
 		defer func() { _ = fetch.KeepLocalCopies(r.VolumeDir, ".") }()
 	}
 	for first := true; ; first = false {

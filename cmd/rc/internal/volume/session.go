@@ -113,8 +113,8 @@ func (s *Session) onHost(ctx context.Context, host string, operation func(io.Rea
 const hostPoll = 3 * time.Second
 
 // whileReachable runs a query, and cancels it if the cluster reports that its host is unreachable.
-// Otherwise, the query would wait minutes for a host that has lost power or its network, which is
-// worthwhile only for an upload.
+// Otherwise, the query would wait minutes for a host that has lost power or its network. Such a
+// long wait is worthwhile only for an upload.
 func (s *Session) whileReachable(ctx context.Context, host string, query func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup

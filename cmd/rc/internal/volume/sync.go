@@ -93,7 +93,8 @@ func (s *Session) Sync(ctx context.Context, o SyncOptions) (summary string, sync
 	return "up to date: " + strings.Join(names, ", "), synced, failed
 }
 
-// firstError returns the first of two errors, either of which can be nil, and warns of the other.
+// firstError returns first, or second if first is nil. If both are set, it prints second as a
+// warning, unless ctx has ended.
 func (s *Session) firstError(ctx context.Context, first, second error) error {
 	if first != nil && second != nil && ctx.Err() == nil {
 		s.Warn(failure.Text(second))
@@ -162,7 +163,7 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 		case errors.Is(err, filecopy.ErrNotFound):
 			return refuse("volume %q does not exist on %s. "+textfmt.Step+"Create it: %s", y.shown(v.Path), host, y.volumeCommand("add", v.Path))
 		case err != nil:
-			status, _ := y.inspect(ctx, host, v.Dir, filecopy.VolumeQuery{}) // only to explain err
+			status, _ := y.inspect(ctx, host, v.Dir, filecopy.VolumeQuery{}) // may give a better error than err
 			return cmp.Or(y.checkRegistered(v.entry.Volume, host, status), err)
 		default:
 			y.plans = append(y.plans, plan)
@@ -214,8 +215,9 @@ func (y *syncer) planOn(ctx context.Context, host string) (p hostPlan, err error
 	return p, nil
 }
 
-// isOutOfReach reports whether a host has not answered. For some seconds after a host disconnects, the
-// cluster still accepts transfers for it, which then break off.
+// isOutOfReach reports whether err means that the host could not be reached. That includes a
+// transfer that broke off without a reply, because the cluster still accepts transfers for a host
+// for some seconds after it disconnects.
 func isOutOfReach(err error) bool {
 	_, begun := errors.AsType[*client.CopyError](err)
 	_, answered := errors.AsType[*filecopy.RemoteError](err)

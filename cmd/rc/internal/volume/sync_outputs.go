@@ -23,14 +23,16 @@ import (
 	"rcd/wire"
 )
 
-// This file runs rc volume sync for paths in an output volume, typically to restore a checkpoint. It
-// overwrites what jobs wrote, so it always asks. As with a data volume, the host keeps jobs from
-// starting until the sync is complete.
+// This file runs rc volume sync for paths in an output volume, typically to restore a checkpoint.
+// It overwrites what jobs wrote, so it asks for confirmation before any change. As with a data
+// volume, the host keeps jobs from starting until the sync is complete.
 
-// maxNamedFiles keeps a suggested command short.
+// maxNamedFiles is the maximum number of files to list in a suggested command, which should stay
+// short.
 const maxNamedFiles = 8
 
-// outputSyncer syncs paths in one output volume. Its names are relative to the volume.
+// outputSyncer syncs selected paths in one output volume. The file names in its paths, only and
+// files fields are relative to the volume's root.
 type outputSyncer struct {
 	*syncer
 	paths []string
@@ -38,8 +40,8 @@ type outputSyncer struct {
 	files filecopy.VolumeTree // all local files that may be uploaded
 }
 
-// findOutputPath returns the index of the output volume that contains a path as the user typed it, and
-// the path relative to that volume. The index is -1 if there is none.
+// findOutputPath finds the output volume that contains a path that the user typed. It returns the
+// volume's index in s.File.Entries, or -1 if there is none, and the path relative to that volume.
 func (s *Session) findOutputPath(typed string) (entry int, below string) {
 	local := s.localPath(volumeentry.MountPoint(s.File.Root, s.File.Here, typed))
 	for i, e := range s.File.Entries {
@@ -95,7 +97,8 @@ func (y *outputSyncer) locatePaths(ctx context.Context) (err error) {
 	return nil
 }
 
-// typed returns names as the user would type them.
+// typed converts paths relative to the volume into the paths that the user would type in the
+// current directory.
 func (y *outputSyncer) typed(names []string) (words []string) {
 	for _, name := range names {
 		words = append(words, y.shown(path.Join(y.volume.Path, name)))
@@ -103,7 +106,8 @@ func (y *outputSyncer) typed(names []string) (words []string) {
 	return words
 }
 
-// commandFor returns an rc volume command for names.
+// commandFor returns the command line "rc volume VERB" for names, which are paths relative to the
+// volume.
 func (y *outputSyncer) commandFor(verb string, names []string, flags ...string) string {
 	if y.Profile != "" {
 		flags = append(flags, "--profile", y.Profile)
@@ -127,7 +131,8 @@ func (y *outputSyncer) listLocal(ctx context.Context) (err error) {
 	return y.confirmUpload(ctx, y.volume.Path, y.local, true)
 }
 
-// selectPaths restricts the source to y.paths.
+// selectPaths limits the sync to y.paths. It sets y.only, and fills y.source.Tree with the local
+// files under those paths and their parent directories.
 func (y *outputSyncer) selectPaths() {
 	y.only, y.source.Tree = &filecopy.SyncPaths{}, filecopy.VolumeTree{}
 	for _, name := range y.paths {
@@ -143,7 +148,8 @@ func (y *outputSyncer) selectPaths() {
 	}
 }
 
-// planPaths asks each host what would change, and refuses the plans that could destroy a model.
+// planPaths asks each host what would change, and refuses to continue if the sync could destroy
+// model weights or mix two checkpoints (see checkLargeFiles).
 func (y *outputSyncer) planPaths(ctx context.Context) error {
 	y.selectPaths()
 	for _, host := range y.hostsOf(y.volume.Volume) {
@@ -155,8 +161,9 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 		for _, name := range plan.Unfinished {
 			unfinished = append(unfinished, string(name))
 		}
-		// A job that is blocked by an interrupted sync suggests syncing the whole volume, because
-		// it does not know the paths. In that case, sync only the unfinished paths.
+		// When an interrupted sync blocks a job, the job's error suggests syncing the whole volume,
+		// because it does not know which paths were being synced. So if the user names the whole
+		// volume, sync only the unfinished paths.
 		if len(unfinished) > 0 && slices.Equal(y.paths, []string{"."}) && !slices.Equal(y.paths, unfinished) {
 			y.Note("finishing the interrupted sync of " + strings.Join(y.typed(unfinished), ", "))
 			y.paths, y.plans = unfinished, nil
@@ -169,8 +176,9 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 		if err := y.checkPathsExist(unfinished); err != nil {
 			return err
 		}
-		// Changes after this listing cannot go unnoticed, because the host rejects the plan if a
-		// job has written to the volume since the plan was made.
+		// This listing can become outdated before the sync runs. That is safe, because the host
+		// rejects the approved plan if it would overwrite or delete more files, or newer ones, than
+		// planned.
 		there, err := y.readCopy(ctx, host, y.volume.Dir)
 		if err != nil {
 			return err
@@ -188,7 +196,7 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 }
 
 // checkPathsExist refuses a path that is missing locally or excluded from uploads, unless an
-// interrupted sync needs that path to finish.
+// interrupted sync left that path unfinished and cannot be completed without it.
 func (y *outputSyncer) checkPathsExist(unfinished []string) error {
 	for _, name := range y.paths {
 		_, exists := y.files[name]
@@ -214,7 +222,7 @@ func differs(local, there filecopy.VolumeEntry) bool {
 }
 
 // checkLargeFiles refuses if the paths contain weights or large files that exist only on the host.
-// Deleting them could destroy an only copy, and keeping them would mix two checkpoints.
+// Deleting them could destroy their only copy, and keeping them would mix two checkpoints.
 func (y *outputSyncer) checkLargeFiles(there hostCopy, interrupted bool) error {
 	var lacking, changed []string
 	for _, name := range slices.Sorted(maps.Keys(there.tree)) {

@@ -28,7 +28,7 @@ func (y *syncer) example(files filecopy.SyncFiles) string {
 	return y.shown(path.Join(y.volume.Path, string(files.Example)))
 }
 
-// describe counts files, and names one.
+// describe formats the number of files and one example, as in: 3 files (such as "data/a").
 func (y *syncer) describe(files filecopy.SyncFiles) string {
 	name := y.example(files)
 	if files.Count == 1 {
@@ -90,7 +90,8 @@ func (y *syncer) losses(p hostPlan) (all []string) {
 	return all
 }
 
-// checkForce refuses plans that could destroy an only copy, unless the user has passed --force.
+// checkForce refuses plans that could destroy the only copy of some data (see hazards), unless the
+// user has passed --force.
 func (y *syncer) checkForce() error {
 	for _, p := range y.plans {
 		hazards := y.hazards(p)
@@ -149,16 +150,17 @@ func (y *syncer) confirm(ctx context.Context) error {
 	return y.Confirm(fmt.Sprintf("sync %q on %s, and %s", name, strings.Join(changed, ","), strings.Join(effects, ", and ")))
 }
 
-// affected returns the uses that can see the copies on the changed hosts. A job that runs on none of the
-// volume's hosts counts too, because it can reach a copy through a shared home.
+// affected returns the jobs and services that can see the volume's copies on the hosts in changed.
+// That includes a job that runs on none of the volume's hosts, because it can reach a copy through
+// a shared home directory.
 func (y *syncer) affected(all uses, changed []string) uses {
 	hosts := y.hostsOf(y.volume.Volume)
 	return all.where(func(u wire.VolumeUse) bool { return isOn(u, changed) || !isOn(u, hosts) })
 }
 
-// warnOfJobs warns about the jobs that could read old or mixed files, and returns those effects for
-// the confirmation prompt. A job that has never started is not affected on the changed hosts,
-// because it waits for the sync there.
+// warnOfJobs warns about the jobs that could read old or mixed files, and returns phrases that
+// describe those risks in the confirmation prompt. A job that has never started is not affected on
+// the changed hosts, because it waits for the sync there.
 func (y *syncer) warnOfJobs(all uses, changed []string) (effects []string) {
 	name := y.shown(y.volume.Path)
 	affected := y.affected(all, changed)
@@ -178,7 +180,8 @@ func (y *syncer) warnOfJobs(all uses, changed []string) (effects []string) {
 	return effects
 }
 
-// warnOfStaleJobs names the jobs that can read a copy that the sync has missed.
+// warnOfStaleJobs warns about the jobs that can read an outdated copy on a host that the sync could
+// not reach.
 func (y *syncer) warnOfStaleJobs(ctx context.Context) {
 	all, _ := y.usesOf(ctx, y.volume.Volume) // the caller fails anyway, with a more useful error
 	if stale := all.jobs().on(y.missed); len(stale) > 0 {

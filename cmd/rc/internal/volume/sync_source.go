@@ -11,7 +11,8 @@ import (
 	"rcd/filecopy"
 )
 
-// This file records on this machine what was uploaded, so that a submission can notice later changes.
+// This file records on this machine what was uploaded, so that rc can detect later local changes
+// when the user submits a job.
 
 func (s *Session) hasLocalDir(mountPoint string) bool {
 	_, err := os.Lstat(s.localPath(mountPoint))
@@ -23,8 +24,9 @@ func (s *Session) sourceID(ctx context.Context, mountPoint string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	// Record the checkout, so that its source ID survives a rename. It may have no record yet,
-	// because using a read-only shared entry creates none.
+	// Make sure that the checkout has a record, so that its source ID survives a rename. The record
+	// may be missing, because using a read-only entry that names its directory in .rc.yaml does not
+	// create one.
 	_ = store.UpdateCheckout(ctx, s.File.Checkout, func(*volumestate.Checkout) {})
 	return store.SourceID(ctx, s.localPath(mountPoint))
 }
@@ -40,7 +42,8 @@ func (s *Session) sourceOf(ctx context.Context, mountPoint string, u *upload) (s
 	return source, err
 }
 
-// seedSource returns the source of a new volume, or nil for an output volume, which has no manifest.
+// seedSource describes the initial upload of a new volume for its manifest. It returns nil for an
+// output volume, which has no manifest.
 func (a *adder) seedSource(ctx context.Context, planned *seed) (*filecopy.VolumeSource, error) {
 	if !a.canSync() {
 		return nil, nil
@@ -48,7 +51,8 @@ func (a *adder) seedSource(ctx context.Context, planned *seed) (*filecopy.Volume
 	return a.sourceOf(ctx, a.entry.Path, planned.local)
 }
 
-// recordSynced records that the volume in dir matches source on a host. source can be nil.
+// recordSynced records on this machine that the host's copy of the volume in dir matches source. It
+// does nothing if source is nil.
 func (s *Session) recordSynced(ctx context.Context, dir, host string, source *filecopy.VolumeSource) error {
 	if source == nil {
 		return nil

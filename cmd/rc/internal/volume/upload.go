@@ -20,8 +20,8 @@ import (
 
 // This file decides which local files may be uploaded to a volume.
 
-// upload lists the files to send from a volume's local directory. Its paths are relative to that
-// directory.
+// upload lists the files to send from a volume's local directory. The paths in files and skipped
+// are relative to that directory.
 type upload struct {
 	dir   string              // absolute, without symlinks; "" if the directory does not exist
 	files filecopy.VolumeTree // with size, time and mode; includes directories and symlinks
@@ -32,7 +32,7 @@ type upload struct {
 }
 
 // listUpload lists the local directory at a mount point. It includes ignored files, but skips
-// credentials as a submission does. Call confirmUpload before sending anything.
+// credentials, as rc does when it submits a job. Call confirmUpload before sending anything.
 func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, error) {
 	if warning, err := fetch.UndoInterruptedFetch(ctx, s.File.Root); err != nil {
 		return nil, err
@@ -103,7 +103,8 @@ func (a *adder) omitIncomplete(planned *seed) {
 	}
 }
 
-// maxNamedPaths keeps the checkpoints of a long training run from filling the screen.
+// maxNamedPaths is the maximum number of paths in one warning. A long training run can have enough
+// checkpoints to fill the screen.
 const maxNamedPaths = 10
 
 // quotedPaths lists paths in the volume as the user would type them.

@@ -15,15 +15,16 @@ import (
 // This file asks the cluster who uses a volume, for every command that changes one. Only the cluster
 // knows the volumes of other users' jobs.
 
-// maxNamedUses limits the jobs and services in one message.
+// maxNamedUses is the maximum number of jobs and services that one message lists.
 const maxNamedUses = 10
 
-// uses lists the services and unfinished jobs that refer to a volume. An array can have several
-// entries.
+// uses lists the services and unfinished jobs that refer to a volume. A job array appears once for
+// each state and list of hosts among its jobs, for example twice if some are running and the rest
+// are queued.
 type uses []wire.VolumeUse
 
-// usesOf returns the uses of a volume. v.Dir must be expanded. If rc created the volume, the result
-// includes other users' jobs, and jobs on any host.
+// usesOf returns the jobs and services that use a volume. The caller must replace {user} in v.Dir.
+// If rc created the volume, the result includes other users' jobs, and jobs on any host.
 func (s *Session) usesOf(ctx context.Context, v model.Volume) (uses, error) {
 	found, err := s.Cluster.Client.VolumeUses(ctx, v, s.Submitter)
 	if isOldController(err) {
@@ -60,7 +61,7 @@ func isOn(u wire.VolumeUse, hosts []string) bool {
 	return slices.ContainsFunc(hosts, model.Volume{Hosts: u.Hosts}.IsOn)
 }
 
-// users returns each job, array and service once.
+// users returns the distinct jobs, job arrays and services in all.
 func (all uses) users() (users []wire.VolumeUser) {
 	for _, u := range all {
 		if !slices.Contains(users, u.VolumeUser) {
@@ -153,7 +154,8 @@ func (s *Session) noteWaitingJobs(ctx context.Context, v model.Volume, host stri
 	}
 }
 
-// deletionInUseError refuses to delete a volume that a job or service refers to.
+// deletionInUseError returns the error for an attempt to delete a volume that u, a job or service,
+// still refers to.
 func (s *Session) deletionInUseError(u wire.VolumeUser) error {
 	text := u.Advice()
 	if s.isForeign(u) {

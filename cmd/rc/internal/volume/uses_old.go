@@ -13,8 +13,9 @@ import (
 	"rcd/wire"
 )
 
-// usesOnOldCluster approximates usesOf for controllers before version 0.10. Their job list shows the
-// volumes of the user's own jobs. Version 0.9 also names a few uses of each volume that a host lists.
+// usesOnOldCluster approximates usesOf for controllers before version 0.10. Their job list shows
+// the volumes of the user's own jobs. In version 0.9, the listing of the hosts' volumes also
+// includes a few of the jobs and services that use each volume.
 func (s *Session) usesOnOldCluster(ctx context.Context, v model.Volume) (found uses, _ error) {
 	state, err := s.Cluster.Client.State(ctx)
 	if err != nil {
@@ -52,9 +53,9 @@ func (s *Session) usesOnOldCluster(ctx context.Context, v model.Volume) (found u
 			j, err := s.Cluster.Client.Job(ctx, service.Job)
 			switch {
 			case errors.Is(err, client.ErrNotFound):
-				// The job has left the history. If no host lists the volume either, its users are
-				// unknown. To be safe, assume that the service is one, unless it is stopped or has
-				// failed.
+				// The service's last job is no longer in the job history. If no host lists the
+				// volume either, nothing shows whether the service mounts it. To be safe, assume
+				// that it does, unless the service is stopped or has failed.
 				mounts = !isListed && !startsOnlyOnRequest(use)
 			case err != nil:
 				return nil, err
@@ -69,8 +70,9 @@ func (s *Session) usesOnOldCluster(ctx context.Context, v model.Volume) (found u
 	return found, nil
 }
 
-// listedUsers returns the jobs and services that the listing of volumes names for v, without owners.
-// isListed is false if no host lists v, or if the controllers have no such listing.
+// listedUsers returns the jobs and services that use v according to the listing of the hosts'
+// volumes, with Owner cleared. isListed is false if no host lists v, or if the controllers are too
+// old to provide the listing.
 func (s *Session) listedUsers(ctx context.Context, v model.Volume) (users []wire.VolumeUser, isListed bool, _ error) {
 	rows, err := s.listStored(ctx, false)
 	if isOldController(err) {
@@ -80,7 +82,8 @@ func (s *Session) listedUsers(ctx context.Context, v model.Volume) (users []wire
 		if r.isCurrent() && r.VolumeDir == v.Dir {
 			isListed = true
 			for _, user := range r.UsedBy {
-				// An upgraded leader sets Owner, which would break the caller's comparisons.
+				// A newer leader sets Owner. Clear it, because the caller compares these values
+				// with ones that have no Owner.
 				user.Owner = ""
 				users = append(users, user)
 			}
@@ -89,7 +92,7 @@ func (s *Session) listedUsers(ctx context.Context, v model.Volume) (users []wire
 	return users, isListed, err
 }
 
-// overlaps reports whether a job's volume gives access to files of v.
+// overlaps reports whether a job that mounts the volume mounted can access files of v.
 func overlaps(v, mounted model.Volume) bool {
 	if volumedir.IsManaged(v.Dir) { // on any host, because hosts can share a home
 		return volumedir.Overlaps(v.Dir, mounted.Dir)
