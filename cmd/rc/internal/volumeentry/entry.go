@@ -14,8 +14,8 @@ import (
 	"rcd/model"
 )
 
-// declaredDir is the Dir of a declared volume before it is located. It is invalid, so such a volume
-// cannot be submitted by mistake.
+// declaredDir is the placeholder Dir of a declared volume whose location has not been looked up
+// yet. It fails validation, so such a volume cannot be submitted by mistake.
 const declaredDir = ":"
 
 // Source identifies the .rc.yaml entry that a job's volume comes from. The zero value means that
@@ -26,10 +26,11 @@ type Source struct {
 	Declared bool `json:"declared,omitempty"`
 }
 
-// Sources maps a job's mount points to their sources.
+// Sources maps each of a job's mount points to the .rc.yaml entry that its volume comes from.
 type Sources map[string]Source
 
-// Declare returns the declaration of a volume, without its location.
+// Declare returns v without its hosts and directory, as for an entry that gives only a path and a
+// mode.
 func Declare(v model.Volume) model.Volume {
 	v.Hosts, v.Dir = nil, declaredDir
 	return v

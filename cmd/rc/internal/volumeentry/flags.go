@@ -28,8 +28,9 @@ func Parse(text string) (model.Volume, error) {
 	return v, nil
 }
 
-// MountPoint converts a path that is relative to base into a model.Volume.Path of the project at
-// root. Both directories are absolute. Symlinks inside the project are not followed.
+// MountPoint converts name, a local path, into a model.Volume.Path for the project in the directory
+// root. A relative name is resolved against the directory base. Both root and base must be
+// absolute. Symlinks inside the project are not followed.
 func MountPoint(root, base, name string) string {
 	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(name, "~/") {
 		name = filepath.Join(home, name[1:])
@@ -79,7 +80,8 @@ func PortablePath(mountPoint string) string {
 	return mountPoint
 }
 
-// Set returns a copy of all in which entry replaces or removes the volume at its path.
+// Set returns a copy of all in which entry replaces any volume with the same path. If entry has no
+// Dir, that volume is removed instead.
 func Set(all model.Volumes, entry model.Volume) model.Volumes {
 	all = slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool { return v.Path == entry.Path })
 	if entry.Dir == "" {
@@ -88,9 +90,12 @@ func Set(all model.Volumes, entry model.Volume) model.Volumes {
 	return append(all, entry)
 }
 
-// ApplyFlags merges values of --volume into the volumes of the project at root. Their paths
-// are relative to here if that is inside the project, and otherwise to root. It deletes the sources of
-// the volumes that the flags replace.
+// ApplyFlags returns the volumes in all, with the --volume values in flags applied. The root
+// argument is the project's directory, and the here argument is normally the user's current
+// directory. A relative path in a flag is resolved against the latter if it is inside the project,
+// and otherwise against the project's directory. For each mount point that a flag sets or removes,
+// ApplyFlags also removes the key from the sources map, because the volume no longer comes from
+// .rc.yaml.
 func ApplyFlags(all model.Volumes, sources Sources, flags []string, root, here string) (model.Volumes, error) {
 	root, here = realpath.Of(root), realpath.Of(here)
 	if relative, err := filepath.Rel(root, here); err != nil || !filepath.IsLocal(relative) {

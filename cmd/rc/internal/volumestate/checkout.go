@@ -24,7 +24,7 @@ const (
 
 // Slot identifies an entry of .rc.yaml in one checkout.
 type Slot struct {
-	Checkout string `json:"checkout"`          // the file's directory: absolute, without symlinks
+	Checkout string `json:"checkout"`          // the directory of .rc.yaml: absolute, without symlinks
 	Profile  string `json:"profile,omitempty"` // "" for the defaults
 	Path     string `json:"path"`              // the mount point: relative to Checkout, or absolute
 }
@@ -37,19 +37,19 @@ const (
 	Created  Role = "created"  // rc volume add created the volume for this checkout
 	Attached Role = "attached" // the user has attached a volume that rc created for another checkout
 	Chosen   Role = "chosen"   // the user has named or confirmed the directory
-	Used     Role = "used"     // jobs have used an entry that the checkout did not add
+	Used     Role = "used"     // jobs have used a .rc.yaml entry that was added elsewhere
 )
 
 // Location is where a checkout has the volume for one mount point.
 type Location struct {
 	Profile string   `json:"profile,omitempty"`
 	Path    string   `json:"path"`            // as in Slot
-	Hosts   []string `json:"hosts,omitempty"` // as of the time of recording; see Copies
+	Hosts   []string `json:"hosts,omitempty"` // when recorded; Copies tracks later moves
 	Dir     string   `json:"dir"`             // {user} is not expanded
 	Role    Role     `json:"role"`
 }
 
-// Fill returns a declared volume with this location.
+// Fill returns v with its hosts and directory set to this location.
 func (l Location) Fill(v model.Volume) model.Volume {
 	v.Hosts, v.Dir = l.Hosts, l.Dir
 	return v
@@ -64,8 +64,8 @@ type Checkout struct {
 	// Inode distinguishes a renamed checkout from its copies, which have the same ID. It is 0 if
 	// unknown, as in records written by rc 0.9.
 	Inode uint64 `json:"inode,omitempty"`
-	// Source is the name that SourceID uses instead of Dir, so that source IDs survive a rename.
-	// The first rename sets it; see sourceName.
+	// Source is the name that SourceID uses in place of Dir, so that source IDs survive a rename of
+	// the checkout. It is empty until the first rename; see sourceName.
 	Source string `json:"source,omitempty"`
 	// Repository is the identifying string from worktree.Identity, as of the last time that a
 	// location was recorded.
@@ -77,7 +77,7 @@ type Checkout struct {
 	// used.
 	Entries []Location `json:"entries,omitempty"`
 
-	file string // its name in the store; only set by Checkouts
+	file string // the record's file name in the store; only set by Checkouts
 }
 
 func checkoutName(dir, id string) string { return fileName(dir, id) + checkoutSuffix }
@@ -104,7 +104,7 @@ func (c *Checkout) Forget(slot Slot) {
 	c.Locations = slices.DeleteFunc(c.Locations, func(l Location) bool { return l.isIn(slot) })
 }
 
-// NoteEntry records the checkout's role for an entry that names a directory.
+// NoteEntry records how the checkout came to use v, for a .rc.yaml entry that names its directory.
 func (c *Checkout) NoteEntry(slot Slot, v model.Volume, role Role) {
 	same := func(l Location) bool {
 		return l.Path == slot.Path && l.Dir == v.Dir && slices.Equal(l.Hosts, v.Hosts) && l.Role == role
@@ -112,7 +112,8 @@ func (c *Checkout) NoteEntry(slot Slot, v model.Volume, role Role) {
 	c.Entries = append(slices.DeleteFunc(c.Entries, same), Location{Path: slot.Path, Hosts: v.Hosts, Dir: v.Dir, Role: role})
 }
 
-// Uses returns the checkout's locations and entries.
+// Uses returns every volume that the checkout is known to use: its Locations, followed by its
+// Entries.
 func (c Checkout) Uses() []Location { return slices.Concat(c.Locations, c.Entries) }
 
 // IsGone reports whether the checkout has been deleted, renamed or replaced.

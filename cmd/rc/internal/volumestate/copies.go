@@ -23,11 +23,13 @@ type Copies struct {
 	Moves int `json:"moves,omitempty"`
 	// Outdated are the hosts whose copy has missed a sync, or has received only part of it.
 	Outdated []string `json:"outdated,omitempty"`
-	// Synced are the hosts that the last sync knew of. An entry on another branch can list others.
+	// Synced are the hosts that the volume's entry listed at the last sync. An entry on another
+	// branch can list other hosts.
 	Synced []string `json:"synced,omitempty"`
 }
 
-// WasOverlooked reports whether the last sync did not know of a host's copy.
+// WasOverlooked reports whether the volume has been synced without rc knowing of the copy on host,
+// so that this copy may be outdated.
 func (c Copies) WasOverlooked(host string) bool {
 	return len(c.Synced) > 0 && !slices.Contains(c.Synced, host) && !slices.Contains(c.Hosts, host)
 }
@@ -65,8 +67,8 @@ func (s *Store) UpdateCopies(ctx context.Context, dir string, change func(*Copie
 
 func copiesName(dir string) string { return fileName(dir) + ".copies" }
 
-// ForgetManifest deletes the local copy of a volume's manifest, after the volume has lost files that
-// it lists. The next submission then suggests a sync.
+// ForgetManifest deletes this machine's copy of a volume's manifest. Call it when the volume has
+// lost files that the manifest lists. rc then suggests a sync when the user next submits a job.
 func (s *Store) ForgetManifest(dir string) error {
 	if err := os.Remove(s.ManifestFile(dir)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -74,8 +76,8 @@ func (s *Store) ForgetManifest(dir string) error {
 	return nil
 }
 
-// ManifestFile returns the path for the local copy of a volume's manifest. Its directory exists
-// after the first update.
+// ManifestFile returns the path for the local copy of a volume's manifest. The file's parent
+// directory does not exist until the store is first written to.
 func (s *Store) ManifestFile(dir string) string {
 	return filepath.Join(s.dir, fileName(dir)+".manifest")
 }

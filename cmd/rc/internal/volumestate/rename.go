@@ -14,7 +14,8 @@ import (
 // same ID as the original, so the directory's inode number decides which of the two keeps the
 // volumes.
 
-// refreshTimeout limits how long a read waits for another rc, whose updates take milliseconds.
+// refreshTimeout limits how long refresh waits for the store's lock. Another rc process holds the
+// lock for only milliseconds per update.
 const refreshTimeout = 10 * time.Second
 
 // isAt reports whether a record describes the directory that is now at dir.
@@ -31,7 +32,7 @@ func (s *Store) renamedTo(dir, id string) (Checkout, bool) {
 			continue
 		}
 		old := c.Dir
-		if c.isSetAside() { // that path belongs to another record now
+		if c.isSetAside() { // c.Dir now belongs to another record
 			old = ""
 		}
 		if worktree.WasRenamed(old, c.Inode, dir) {

@@ -10,7 +10,8 @@ import (
 	"rcd/model"
 )
 
-// machine has the checkout "a", whose volume is also named "a".
+// machine simulates a user's machine. It starts with one checkout, "a", whose volume is also named
+// "a".
 type machine struct {
 	t     *testing.T
 	store *Store

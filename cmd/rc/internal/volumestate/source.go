@@ -39,7 +39,8 @@ func (s *Store) SourceID(ctx context.Context, local string) (string, error) {
 // checkout's sourceName, so that the result is the same after a rename.
 func (s *Store) beforeRenames(local string) string {
 	for dir := local; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		// After an error, the directory counts as another source, which makes a sync more cautious.
+		// Ignore the error. At worst, the directory gets a different source ID, which only makes a
+		// sync more cautious.
 		if c, _ := s.Checkout(dir); c.Inode != 0 || c.Source != "" {
 			return sourceName(c, s.Checkouts()) + local[len(dir):]
 		}
@@ -48,9 +49,9 @@ func (s *Store) beforeRenames(local string) string {
 }
 
 // sourceName returns the name that identifies a checkout in source IDs, which is normally its
-// original path. Each new clone at the same path thus counts as the same source, which a build
-// machine requires. If a renamed checkout still uses that path as its name, sourceName appends the
-// ID and inode number to keep the two apart.
+// original path. Successive clones at the same path, as on a build machine, thus count as the same
+// source. If a renamed checkout still uses that path as its name, sourceName appends the ID and
+// inode number to keep the two apart.
 func sourceName(c Checkout, all []Checkout) string {
 	if c.Source != "" {
 		return c.Source
@@ -61,8 +62,8 @@ func sourceName(c Checkout, all []Checkout) string {
 	return c.Dir
 }
 
-// IgnoresChanges reports whether the user has silenced the warning that a source differs from the
-// volume in dir.
+// IgnoresChanges reports whether the user has silenced the warning that a local directory differs
+// from the volume in dir. source is that directory's SourceID.
 func (s *Store) IgnoresChanges(dir, source string) (bool, error) {
 	return read[bool](s, ignoredName(dir, source))
 }
@@ -78,7 +79,8 @@ func (s *Store) SetIgnoresChanges(ctx context.Context, dir, source string, ignor
 func ignoredName(dir, source string) string { return fileName(dir, source) + ".ignored" }
 
 // StartManifest writes a manifest without files for a volume whose uploaded files are unknown, so
-// that local changes after since can still be detected. It keeps an existing manifest.
+// that rc can still detect local files that are modified after the given time. It keeps an existing
+// manifest.
 func (s *Store) StartManifest(ctx context.Context, dir string, since time.Time) error {
 	return s.locked(ctx, func() error {
 		if _, err := os.Lstat(s.ManifestFile(dir)); err == nil {

@@ -19,7 +19,7 @@ import (
 	"rcd/model"
 )
 
-// lockPoll is how often an update checks whether another rc has finished its own.
+// lockPoll is how often an update retries the store's lock while another rc process holds it.
 const lockPoll = 20 * time.Millisecond
 
 // Store is the state of one user in one cluster. Several processes can use it concurrently.
@@ -40,9 +40,10 @@ func (s *Store) User() string { return s.user }
 // Expand returns v with {user} replaced.
 func (s *Store) Expand(v model.Volume) model.Volume { return v.ForUser(s.user) }
 
-// ClusterKey returns the key under which this machine stores a cluster's state. The first call for
-// a certificate authority calls ask for the cluster's ID and saves it, and later calls return the
-// saved ID. If authority is "", it always calls ask.
+// ClusterKey returns the key under which this machine stores a cluster's state. The key is the
+// cluster's ID, which the ask function returns. ClusterKey caches the ID on disk under authority,
+// which identifies the cluster's certificate authority, so later calls do not need ask. If
+// authority is "", nothing is cached.
 func ClusterKey(authority string, ask func() (string, error)) (string, error) {
 	file := inStateDir(fileName(authority) + ".cluster")
 	if authority == "" || file == "" {
@@ -63,7 +64,8 @@ func ClusterKey(authority string, ask func() (string, error)) (string, error) {
 // the user has no home. All stores share it.
 func ClearedDir() string { return inStateDir("cleared") }
 
-// inStateDir returns the path for a name in the directory of all stores, or "" if there is none.
+// inStateDir returns the path of name in the directory that contains all stores, or "" if the user
+// has no home directory.
 func inStateDir(name string) string {
 	home, err := stateHome()
 	if err != nil {
@@ -85,7 +87,8 @@ func stateHome() (string, error) {
 	return filepath.Join(home, ".local", "state"), err
 }
 
-// fileName returns a name for a key whose parts can contain any character except NUL.
+// fileName hashes a key into a file name. The key's parts can contain any character except NUL,
+// which separates them.
 func fileName(key ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(key, "\x00")))
 	return fmt.Sprintf("%x", sum[:16])
@@ -110,7 +113,7 @@ func read[T any](s *Store, name string) (value T, _ error) {
 	return value, nil
 }
 
-// update durably changes a JSON file in the store, and excludes other updates meanwhile.
+// update durably changes a JSON file in the store, while holding the store's lock.
 func update[T any](ctx context.Context, s *Store, name string, change func(*T)) error {
 	return s.locked(ctx, func() error { return rewrite(s, name, change) })
 }
