@@ -33,8 +33,9 @@ type Options struct {
 	Patterns bool
 	// Guard, if not nil, protects local files from a Pull.
 	Guard Guard
-	// NoClobber makes Pull keep every existing local file, even if its source was named. A note lists
-	// those that differ from the source. Guard is not consulted.
+	// NoClobber makes Pull keep every existing local file, even one whose source the user named
+	// explicitly. A note lists the kept files that differ from their source. Guard is not
+	// consulted.
 	NoClobber bool
 	// Out, if not nil, receives the contents of the sources of a Pull, one after the other, in place of the
 	// destination. If one is a directory, Pull writes nothing and fails with ErrNotFile.
@@ -44,8 +45,8 @@ type Options struct {
 	Relay Relay
 	// Source, if not nil, makes SeedVolume record a manifest, so that SyncVolume knows the uploaded files.
 	Source *VolumeSource
-	// MaxOffer, if not zero, makes Request and RequestVolume fail with ErrLongOffer if the file list
-	// has more bytes.
+	// MaxOffer, if not zero, makes Request and RequestVolume fail with ErrLongOffer if the file
+	// list is larger than this many bytes.
 	MaxOffer int
 	// Silence is the maximum time without progress, or zero for no limit.
 	Silence time.Duration
@@ -185,8 +186,8 @@ func resultOf(list []entry, d done) Result {
 
 // Pull is Push in the other direction. The error can also match ErrOldHost.
 //
-// A directory or a pattern never changes an existing local .git. Pull skips it with a note, or fails
-// with ErrTarget if it contains the whole destination.
+// Pulling a directory or a pattern never changes an existing local .git directory. Pull skips that
+// directory with a note, or fails with ErrTarget if the whole destination is inside it.
 func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
 	if o.Relay != nil {
 		return pullRelayed(ctx, conn, from, to, o)
@@ -252,9 +253,9 @@ func nameOf(from string) string {
 	return name
 }
 
-// Serve handles one Push, Pull or ListResults of the other side, with all permissions of this
-// process. After OpenResults, it handles one more request. Relative paths start in the working
-// directory. It closes conn.
+// Serve handles one Push, Pull or ListResults request from the peer, with all permissions of this
+// process. If the peer calls OpenResults, Serve handles one more request after the listing.
+// Relative paths start in the working directory. Serve closes conn.
 func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	return serve(ctx, conn, hostFiles(), deletion(room.DeletedFromEnv()))
 }

@@ -23,8 +23,9 @@ var (
 	writeback = startWriteback
 )
 
-// writeEarly lets the disk work while a large file is still arriving, so that flush has little left to wait
-// for. Its last n bytes are new.
+// writeEarly starts writing a large file to disk while it is still arriving, so that the final
+// flush has little left to wait for. n is the number of bytes that have just been appended to the
+// file.
 func (r *receiver) writeEarly(in *incoming, n int64) {
 	if r.durable && in.part != nil && in.at/writebackStep > (in.at-n)/writebackStep {
 		writeback(in.part.File, in.at/writebackStep*writebackStep)

@@ -14,16 +14,18 @@ import (
 
 // Merging two repositories damages the local one even if no file is replaced: a new "shallow" file
 // hides its history, and a new loose ref overrides a packed branch. A Pull of a directory or a
-// pattern therefore skips every .git that exists at the destination. It collects a new .git under a
-// temporary name, so that the retry of an interrupted copy does not skip an incomplete repository.
+// pattern therefore skips every .git that exists at the destination. It downloads a new .git under
+// a temporary name. Otherwise, the retry of an interrupted copy would find the incomplete .git and
+// skip it.
 
 // gitState is what a Pull knows about the repositories in an existing destination directory. Paths
-// are relative to that directory. It belongs to the goroutine that compares.
+// are relative to that directory. Only the goroutine that compares the file list with the
+// destination may use it.
 type gitState struct {
 	dirs    map[string]gitPlace // cache of placeOf
 	skipped []string            // the topmost skipped paths
-	stages  []gitStage          // parents first
-	staged  map[string]string   // maps the listed paths in stages to their temporary paths
+	stages  []gitStage          // the new .git directories, parents first
+	staged  map[string]string   // the temporary path of each entry in a new .git
 	// enclosed means that the destination's files belong to a repository in a parent directory. A
 	// new .git would hide that repository from them, so it is skipped like an existing one.
 	enclosed bool
@@ -48,11 +50,11 @@ type gitPlace struct {
 	hasGit bool
 }
 
-// gitStage is a new .git directory, and the temporary name under which it is collected.
+// gitStage is a new .git directory, and the temporary name under which it is downloaded.
 type gitStage struct{ temporary, final string }
 
-// checkOutsideGit rejects a destination that is an existing .git or inside one. name is as for
-// openTarget.
+// checkOutsideGit rejects a destination that is an existing .git or inside one. If to is an
+// existing directory, the destination is name inside it, as in openTarget.
 func checkOutsideGit(to, name string) error {
 	to, err := expandHome(cmp.Or(to, "."))
 	if err != nil {
@@ -85,7 +87,7 @@ func (r *receiver) avoidGit(e *entry) (skip bool, _ error) {
 		return true, nil
 	}
 	if e.Type == typeLink {
-		clear(g.dirs) // the link can redirect later entries
+		clear(g.dirs) // a new symlink can change where cached paths lead
 	}
 	if e.Type == typeDir && base == gitdir.Name {
 		stage := gitStage{temporary: path.Join(dir, partName(base, 0)), final: local}
@@ -105,8 +107,8 @@ func (r *receiver) avoidGit(e *entry) (skip bool, _ error) {
 	return false, nil
 }
 
-// changesGit reports whether writing to a path would change an existing .git. Only a directory is
-// written through a symlink; a file replaces the link.
+// changesGit reports whether writing to a path would change an existing .git. If the path is a
+// symlink, its target matters only for a directory, because a file replaces the link itself.
 func (r *receiver) changesGit(name string, isDir bool) bool {
 	if isDir {
 		return r.placeOf(name).inGit
@@ -140,8 +142,8 @@ func (r *receiver) placeOf(dir string) gitPlace {
 
 func (t *target) pathOf(name string) string { return filepath.Join(t.path, filepath.FromSlash(name)) }
 
-// finishGit gives the new .git directories their names, and reports the skipped ones. All requested
-// files must have arrived.
+// finishGit renames the new .git directories from their temporary names to their final ones, and
+// reports the skipped ones. Call it only after all requested files have arrived.
 func (r *receiver) finishGit() error {
 	g := r.git
 	if g == nil {

@@ -147,7 +147,7 @@ func TestAnInterruptedCopyCompletesANewGit(t *testing.T) {
 		served := make(chan struct{})
 		go func() {
 			defer close(served)
-			_ = Serve(t.Context(), &cutting{there, len(large) / 2}) // the cut makes it fail
+			_ = Serve(t.Context(), &cutting{there, len(large) / 2}) // fails when the connection is cut
 		}()
 		_, err := Pull(t.Context(), here, src+"/", to, Options{})
 		<-served

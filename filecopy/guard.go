@@ -37,7 +37,7 @@ type Arrival struct {
 	Path string
 }
 
-// keepAll is the Guard of Options.NoClobber.
+// keepAll is the Guard that implements Options.NoClobber by protecting every existing file.
 type keepAll struct {
 	mu   sync.Mutex // guards kept
 	kept []string
@@ -53,7 +53,8 @@ func (k *keepAll) Kept(path string) {
 	k.kept = append(k.kept, printable(path))
 }
 
-// note lists the first few kept files. The copy must have ended.
+// note returns a message that lists the first few kept files. Call it only after the copy has
+// ended.
 func (k *keepAll) note() string {
 	const maxNames = 20
 	slices.Sort(k.kept)

@@ -90,7 +90,7 @@ type link struct {
 	// alive, if set, is called by receive when the other side reports that it is busy.
 	alive func()
 
-	keepOpen bool // the other side has sent keepOpen
+	keepOpen bool // the peer has sent the keepOpen payload; see OpenResults
 
 	mayPack  atomic.Bool // the other side accepts kindPacked
 	speed    compress.Link

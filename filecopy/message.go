@@ -186,7 +186,8 @@ type done struct {
 	// destination, minus the listed size of all.
 	Absent int   `cbor:"6,keyasint,omitempty"`
 	Growth int64 `cbor:"7,keyasint,omitempty"`
-	// StaysOpen follows a list of results, and confirms keepOpen. Only a client that sent keepOpen gets it.
+	// StaysOpen is set at the end of a list of results to confirm that the host accepts another
+	// request on this connection. The host sets it only if the client has sent keepOpen.
 	StaysOpen bool `cbor:"8,keyasint,omitempty"`
 
 	Plan *SyncPlan `cbor:"30,keyasint,omitempty"` // for volumeSync
@@ -207,7 +208,7 @@ type failure struct {
 	Revision uint   `cbor:"3,keyasint,omitempty"`
 	Deleted  bool   `cbor:"4,keyasint,omitempty"` // ErrDeleted
 
-	MovedTo []string `cbor:"40,keyasint,omitempty"` // see movedError
+	MovedTo []string `cbor:"40,keyasint,omitempty"` // the volume's new hosts; see movedError
 }
 
 var errMessage = errors.New("invalid message from the other side")

@@ -46,7 +46,7 @@ type receiver struct {
 	report  func(Progress)
 
 	guardsNamed bool         // guard also applies to sources that the user named
-	summarize   func(string) // of a Pull; like note, but exempt from maxNotes
+	summarize   func(string) // for a Pull: like note, but not limited by maxNotes
 
 	done    done      // the result
 	refused sync.Once // see optional
@@ -153,8 +153,9 @@ func (r *receiver) run(ctx context.Context) error {
 	return err
 }
 
-// explainNoSpace rewrites a write that failed on a full disk or quota, so that it names the
-// destination instead of a partial file and has a next step. It returns other errors unchanged.
+// explainNoSpace rewrites the error of a write that failed on a full disk or quota. The new error
+// names the destination instead of a partial file, and tells the user what to do. Other errors are
+// returned unchanged.
 func explainNoSpace(err error, dest string, onHost bool) error {
 	cause := reason(err)
 	if rename, ok := errors.AsType[*os.LinkError](err); ok {

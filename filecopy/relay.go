@@ -26,12 +26,14 @@ func pullRelayed(ctx context.Context, conn io.ReadWriteCloser, from, to string, 
 		offer.Close()
 		return Result{}, err
 	}
-	offer.list[0].Whole = !offer.list[0].Several // a partial copy of a volume would look complete
+	// For a single source, do not let a new directory appear on the destination if any file is
+	// unreadable. A partial copy of a volume would look complete.
+	offer.list[0].Whole = !offer.list[0].Several
 	return relayOffer(ctx, offer, &request{Version: version, Operation: opPush, Path: []byte(filepath.ToSlash(to)), Name: []byte(name)}, o)
 }
 
-// relayOffer sends a request to the destination of Options.Relay, and serves it from offer, which it
-// closes.
+// relayOffer pushes the files of offer to the host that Options.Relay reaches. ask is the request
+// to send to that host. relayOffer closes offer.
 func relayOffer(ctx context.Context, offer *Offer, ask *request, o Options) (Result, error) {
 	o.normalize()
 	m := &merger{offers: []*Offer{offer}, note: o.Note, meter: newRelayMeter(offer.list, o.Progress)}

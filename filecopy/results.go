@@ -14,8 +14,9 @@ import (
 // revisionResults is the first protocol revision that supports opResults.
 const revisionResults = 2
 
-// keepOpen is the kindAlive payload with which a client asks for another request after the list of results.
-// Older hosts ignore this payload, but would reject a new request field.
+// keepOpen is the payload of a kindAlive message that asks the host to keep the connection open for
+// one more request after the list of results. It is not a request field because older hosts would
+// reject an unknown field, whereas they ignore this payload.
 const keepOpen = "keep-open"
 
 // ListResults writes the agent's listing of a job's results to list. The peer on conn must run
@@ -38,7 +39,8 @@ func OpenResults(ctx context.Context, conn io.ReadWriteCloser, list io.Writer, o
 	return listResults(ctx, l, list, o)
 }
 
-// Request is like the function Request, on the connection that listed the results.
+// Request is like the package-level Request function, but reuses the connection that listed the
+// results.
 func (l *Listing) Request(ctx context.Context, from string, o Options) (*Offer, error) {
 	l.link.active.Store(time.Now().UnixNano()) // the time since the listing does not count toward o.Silence
 	return requestOffer(ctx, l.link, pullRequest(from, o), o)
@@ -47,7 +49,8 @@ func (l *Listing) Request(ctx context.Context, from string, o Options) (*Offer, 
 // Close closes the connection without downloading anything.
 func (l *Listing) Close() { l.link.close(nil) }
 
-// listResults closes the link unless it returns a Listing.
+// listResults implements ListResults and OpenResults. It closes the link unless it returns a
+// Listing.
 func listResults(ctx context.Context, l *link, list io.Writer, o Options) (*Listing, error) {
 	_, stop := l.guard(ctx, o.Silence)
 	var end done

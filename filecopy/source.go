@@ -38,7 +38,7 @@ type source struct {
 	sync    bool // Options.Sync
 	ignored int  // see Result.Ignored
 	follow  bool // Options.FollowLinks; Sync ignores it
-	exact   bool // devices, pipes and sockets count as unread
+	exact   bool // count devices, pipes and sockets as unreadable files
 
 	mountPoints []string // Options.MountPoints
 

@@ -10,9 +10,9 @@ import (
 	"rcd/internal/volumedir"
 )
 
-// checkMounted refuses to upload to the local disk beneath an unmounted file system, or to use a
-// volume there. The files would disappear with the next mount, and jobs could use them until then.
-// Ordinary downloads remain possible, so that users can rescue such files.
+// checkMounted refuses an upload or a volume operation below a mount point whose file system is not
+// mounted. The files would be on the underlying local disk, where jobs could use them until the
+// next mount hid them. Ordinary downloads remain possible, so that users can rescue such files.
 func checkMounted(r *request) error {
 	points := volumedir.UnmountedFromEnv()
 	if len(points) == 0 {

@@ -34,10 +34,10 @@ const (
 
 type volumeRequest struct {
 	Action volumeAction `cbor:"1,keyasint"`
-	List   bool         `cbor:"2,keyasint,omitempty"`  // volumeInspect sends the entries
+	List   bool         `cbor:"2,keyasint,omitempty"`  // makes volumeInspect list the files
 	Chosen bool         `cbor:"3,keyasint,omitempty"`  // see AdoptVolume
 	Below  []byte       `cbor:"4,keyasint,omitempty"`  // see ClearVolume
-	Count  bool         `cbor:"5,keyasint,omitempty"`  // volumeInspect measures the volume
+	Count  bool         `cbor:"5,keyasint,omitempty"`  // makes volumeInspect total the files
 	Sync   *SyncOptions `cbor:"30,keyasint,omitempty"` // for volumeSync
 	Move   *moveRequest `cbor:"40,keyasint,omitempty"` // for the actions of volume_move.go
 }

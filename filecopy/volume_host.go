@@ -165,7 +165,8 @@ func (v *hostVolume) deletable(below string) (volumedir.Stored, error) {
 	return stored, err
 }
 
-// checkClear implements CheckClearVolume. A missing path is no obstacle, because another copy may have it.
+// checkClear implements CheckClearVolume. A missing path is not an error, because the volume's copy
+// on another host may contain it.
 func (v *hostVolume) checkClear(ctx context.Context, below string) error {
 	stored, err := v.deletable(below)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // This file implements the client side of moving a volume between hosts. The functions follow the
-// conventions of volume.go, and all of them can be repeated.
+// conventions of volume.go, and all of them are safe to retry.
 
 // revisionVolumeMoves is the first protocol revision that supports the actions below.
 const revisionVolumeMoves = 5
@@ -35,7 +35,7 @@ const (
 	PartLive    VolumePart = iota // the directory that jobs mount
 	PartRetired                   // the old copy that a move has renamed; see RetireVolume
 	PartStage                     // the staging directory, which only receives files
-	PartSide                      // rc's own files about the volume, such as its manifest
+	PartSide                      // the side directory, with metadata such as the manifest
 )
 
 type moveRequest struct {
@@ -44,11 +44,11 @@ type moveRequest struct {
 	To      []string   `cbor:"3,keyasint,omitempty"`
 	Pending bool       `cbor:"4,keyasint,omitempty"`
 	Expect  []string   `cbor:"5,keyasint,omitempty"` // see RedirectVolume
-	Keep    [][]byte   `cbor:"6,keyasint,omitempty"` // the side files that the source has
+	Keep    [][]byte   `cbor:"6,keyasint,omitempty"` // the source's metadata files; others are deleted
 }
 
-// HostList is a comma-separated list of hosts. Unlike a slice, it keeps the released types that
-// contain it comparable.
+// HostList is a comma-separated list of hosts. It is a string rather than a slice so that the
+// structs that contain it remain comparable with ==, as they were in earlier releases.
 type HostList string
 
 func hostListOf(hosts []string) HostList { return HostList(strings.Join(hosts, ",")) }
@@ -63,21 +63,24 @@ func (l HostList) Names() []string {
 
 // VolumeTrace is what a host knows about the moves of a volume.
 type VolumeTrace struct {
-	// MovedTo are the hosts to which the volume has moved. It is empty if the directory exists.
+	// MovedTo are the hosts to which the volume has moved. It is empty if the volume's directory
+	// exists on this host.
 	MovedTo HostList `cbor:"1,keyasint,omitempty"`
-	// Retired is the name of the copy that the move has left next to the directory, or "" if it was
-	// deleted.
+	// Retired is the name to which the move renamed the volume's directory, within the same parent.
+	// It is "" if that retired copy has been deleted.
 	Retired string `cbor:"2,keyasint,omitempty"`
 	// Pending means that the move was not completed, so the retired copy is still current.
 	Pending bool `cbor:"3,keyasint,omitempty"`
 	// Syncing means that a sync is running or was interrupted, so the copy is not current.
 	Syncing bool `cbor:"4,keyasint,omitempty"`
-	// HasProbe means that the directory contains the probe that TraceVolume asked for.
+	// HasProbe means that the directory contains the probe file that was named in the call to
+	// TraceVolume.
 	HasProbe bool `cbor:"5,keyasint,omitempty"`
 }
 
-// TraceVolume is like InspectVolume, but also sets VolumeStatus.Trace, and succeeds if the volume has
-// moved. probe can be "".
+// TraceVolume is like InspectVolume, but also sets VolumeStatus.Trace, and succeeds if the volume
+// has moved. If probe is not "", it also checks for the file that AddVolumeProbe created with that
+// value.
 func TraceVolume(ctx context.Context, conn io.ReadWriteCloser, dir, probe string, o Options) (VolumeStatus, error) {
 	return askMove(ctx, conn, dir, volumeTrace, moveRequest{Probe: probe}, o)
 }
@@ -89,27 +92,30 @@ func AddVolumeProbe(ctx context.Context, conn io.ReadWriteCloser, dir, probe str
 	return err
 }
 
-// DropVolumeProbe deletes the file of AddVolumeProbe.
+// DropVolumeProbe deletes the file that AddVolumeProbe created.
 func DropVolumeProbe(ctx context.Context, conn io.ReadWriteCloser, dir, probe string, o Options) error {
 	_, err := askMove(ctx, conn, dir, volumeDropProbe, moveRequest{Probe: probe}, o)
 	return err
 }
 
-// RetireVolume renames a managed volume, and leaves a marker that names its new hosts. pending
-// becomes VolumeTrace.Pending. It fails if the volume has already moved to other hosts.
+// RetireVolume renames a managed volume's directory so that jobs cannot mount it, and leaves a
+// marker that names the new hosts. Set pending if the move is not complete yet, so that the retired
+// copy still counts as current; TraceVolume reports this flag as VolumeTrace.Pending. RetireVolume
+// fails if the volume has already moved to other hosts.
 func RetireVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, to []string, pending bool, o Options) (VolumeStatus, error) {
 	return askMove(ctx, conn, dir, volumeRetire, moveRequest{To: to, Pending: pending}, o)
 }
 
-// RedirectVolume changes the marker of a retired volume so that it names the hosts in to. It fails
-// unless the marker currently names either expect or to, so that only one of several concurrent
-// moves can finish.
+// RedirectVolume changes the marker of a retired volume so that it names the hosts in to. If
+// pending is false, it also marks the move as complete. It fails unless the marker already names
+// those hosts, or is pending and names the hosts in expect. Only one of several concurrent moves
+// can therefore finish.
 func RedirectVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, expect, to []string, pending bool, o Options) (VolumeStatus, error) {
 	return askMove(ctx, conn, dir, volumeRedirect, moveRequest{Expect: expect, To: to, Pending: pending}, o)
 }
 
-// RestoreVolume undoes RetireVolume. It fails unless the marker still matches trace. If the retired
-// copy was deleted, it only removes the marker.
+// RestoreVolume undoes RetireVolume. It fails if the marker has changed since TraceVolume returned
+// trace. If the retired copy was deleted, it only removes the marker.
 func RestoreVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, trace VolumeTrace, o Options) error {
 	_, err := askMove(ctx, conn, dir, volumeRestore, moveRequest{Expect: trace.MovedTo.Names(), Pending: trace.Pending}, o)
 	return err
@@ -131,10 +137,12 @@ func moveRequestFor(dir string, action volumeAction, ask moveRequest) *request {
 	return &request{Version: version, Operation: opVolume, Path: []byte(dir), Volume: &volumeRequest{Action: action, Move: &ask}}
 }
 
-// ErrInexact means that a volume has files that cannot be copied. A note has named each of them.
+// ErrInexact means that a volume has files that cannot be copied. Each of them has been reported
+// through Options.Note.
 var ErrInexact = errors.New("the volume contains unreadable or special files")
 
-// ListVolumePart lists a part of a volume. If the error is ErrInexact, the tree has all other entries.
+// ListVolumePart lists a part of a volume. If the error is ErrInexact, the tree still contains
+// every entry that could be read.
 func ListVolumePart(ctx context.Context, conn io.ReadWriteCloser, dir string, part VolumePart, o Options) (VolumeTree, error) {
 	offer, err := requestOffer(ctx, newLink(conn), moveRequestFor(dir, volumeOffer, moveRequest{Part: part}), o)
 	if err != nil {
@@ -219,7 +227,7 @@ func checkOutsideMovedVolumes(to string) error {
 		return err
 	}
 	for dir := to; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if hosts := MovedTo(checkNotMoved(dir)); hosts != nil { // the copy reports other errors
+		if hosts := MovedTo(checkNotMoved(dir)); hosts != nil { // the copy itself reports any other error
 			return targetError("the volume in %s has moved to %s; copy to that host instead", dir, hosts[0])
 		}
 	}

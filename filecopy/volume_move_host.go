@@ -26,7 +26,8 @@ const (
 	// probeLifetime is the age at which a probe file counts as abandoned. A move needs its probe
 	// for only a few seconds.
 	probeLifetime = time.Hour
-	// markerWait limits the wait for a sync, or for another process that changes the marker.
+	// markerWait limits how long a change to the move marker waits for the volume's lock, which a
+	// sync or another such change may hold.
 	markerWait = 5 * time.Second
 )
 
@@ -101,8 +102,8 @@ func (v *hostVolume) trace(probe string) (VolumeStatus, error) {
 	return status, nil
 }
 
-// openPart returns a source that reads a part of the volume. The source counts every file that it
-// cannot send as unread, including special files.
+// openPart returns a source that reads one of the volume's directories. The source counts every
+// file that it cannot send as unreadable, including devices, pipes and sockets.
 func (v *hostVolume) openPart(part VolumePart, o Options) (*source, error) {
 	var files fileSystem = &localFiles{}
 	dir := v.path
@@ -135,7 +136,8 @@ func (v *hostVolume) openPart(part VolumePart, o Options) (*source, error) {
 	return s, err
 }
 
-// sideFiles lists only the files in a side directory that travel with their volume.
+// sideFiles filters a volume's metadata directory (volumedir.SideDir), so that it lists only the
+// files that are copied when the volume moves.
 type sideFiles struct{ fileSystem }
 
 func (s sideFiles) readDirIn(o *origin, below string) ([]fs.DirEntry, error) {
@@ -143,12 +145,14 @@ func (s sideFiles) readDirIn(o *origin, below string) ([]fs.DirEntry, error) {
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return staysOnHost(e.Name()) }), err
 }
 
-// staysOnHost reports whether a side file is the lock, the marker, or a temporary version of it.
+// staysOnHost reports whether a file in the metadata directory must not move with the volume. Those
+// files are the sync lock, the move marker, and temporary versions of the marker.
 func staysOnHost(name string) bool {
 	return strings.HasPrefix(name, volumedir.MarkerName) || name == filepath.Base(volumedir.SyncLockFile(""))
 }
 
-// prepareAccept checks the request, and deletes side files that describe an earlier copy.
+// prepareAccept validates a request to receive a part of the volume. Before receiving metadata, it
+// deletes the metadata files that the source lacks, because they describe an earlier copy.
 func (v *hostVolume) prepareAccept(ask moveRequest) error {
 	if err := v.owner.CheckManaged(v.dir); err != nil {
 		return err
@@ -174,7 +178,7 @@ func (v *hostVolume) prepareAccept(ask moveRequest) error {
 	return err
 }
 
-// openSide creates and opens the side directory, which must not be a link.
+// openSide creates and opens the volume's metadata directory, which must not be a symlink.
 func (v *hostVolume) openSide() (*os.Root, error) {
 	side := volumedir.SideDir(v.path)
 	if err := os.MkdirAll(side, 0o777); err != nil {
@@ -208,8 +212,9 @@ func (v *hostVolume) removeIdleMarker() error {
 	return volumedir.RemoveMarker(v.path)
 }
 
-// whileLocked runs a step that changes the marker of a managed volume. It excludes other such steps,
-// and syncs, which would continue to write to a retired copy.
+// whileLocked runs a step that changes the marker of a managed volume. It holds the volume's sync
+// lock, which excludes both other such steps and syncs. A running sync would otherwise continue to
+// write to the retired copy.
 func (v *hostVolume) whileLocked(ctx context.Context, step func() error) error {
 	if err := v.owner.CheckManaged(v.dir); err != nil {
 		return err
@@ -320,7 +325,7 @@ func (v *hostVolume) addProbe(probe string) error {
 				continue
 			}
 			if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > probeLifetime {
-				_ = os.Remove(filepath.Join(v.path, f.Name())) // it is empty and hidden
+				_ = os.Remove(filepath.Join(v.path, f.Name())) // on failure, only an empty, hidden file remains
 			}
 		}
 		return os.WriteFile(v.probePath(probe), nil, 0o644)
@@ -334,7 +339,7 @@ func (v *hostVolume) dropProbe(probe string) error {
 	return v.keepingTime(func() error { return os.Remove(v.probePath(probe)) })
 }
 
-// keepingTime changes the volume's directory, and restores its modification time.
+// keepingTime calls change, and then restores the modification time of the volume's directory.
 func (v *hostVolume) keepingTime(change func() error) error {
 	info, err := os.Stat(v.path)
 	if err != nil {

@@ -23,7 +23,7 @@ type SyncState uint8
 // The values are part of the protocol.
 const (
 	SyncUnreported  SyncState = iota // the host runs 0.9.0; see VolumeTrace.Syncing
-	SyncComplete                     // also if the volume was never synced
+	SyncComplete                     // the last sync finished, or there has been none
 	SyncRunning                      // a sync is changing the files, or its client has stopped responding
 	SyncInterrupted                  // no job can use the copy until a sync completes
 )
@@ -35,7 +35,8 @@ type VolumeSource struct {
 	// Dir is "" if the directory does not exist.
 	Dir  string
 	Tree VolumeTree
-	// Changed has the ctimes of the files, in Unix nanoseconds. It can be incomplete.
+	// Changed maps file paths to their ctimes, in Unix nanoseconds. Some files may be missing from
+	// it.
 	Changed map[string]int64
 }
 
@@ -73,10 +74,12 @@ type SyncOptions struct {
 	Restore bool `cbor:"1,keyasint,omitempty"`
 	// NoDelete keeps the files that the source lacks.
 	NoDelete bool `cbor:"2,keyasint,omitempty"`
-	// Approved is the result of an earlier call. If it is nil, SyncVolume changes nothing. Otherwise,
-	// it fails before changing anything if it would now have to do more.
+	// Approved is the plan that an earlier call returned. If it is nil, SyncVolume only computes a
+	// plan and changes nothing. Otherwise, SyncVolume fails before changing anything if the sync
+	// has become more destructive than that plan.
 	Approved *SyncPlan `cbor:"3,keyasint,omitempty"`
-	// Only is set for an output volume. The sync then replaces whatever jobs wrote in these paths.
+	// Only restricts the sync to selected paths, and is set for an output volume. The sync then
+	// replaces whatever jobs wrote in those paths.
 	Only *SyncPaths `cbor:"10,keyasint,omitempty"`
 }
 
@@ -103,9 +106,10 @@ type SyncPlan struct {
 	Bytes int64 `cbor:"5,keyasint,omitempty"`
 	// Foreign are the replaced and deleted files whose current version rc did not upload.
 	Foreign SyncFiles `cbor:"6,keyasint"`
-	// Kept were changed only on the host, and stay as they are. See SyncOptions.Restore.
+	// Kept are the files that were changed only on the host, and that the sync leaves alone. See
+	// SyncOptions.Restore.
 	Kept SyncFiles `cbor:"7,keyasint"`
-	// Spared stay because of SyncOptions.NoDelete.
+	// Spared are the files that the sync would delete if SyncOptions.NoDelete were not set.
 	Spared SyncFiles `cbor:"8,keyasint"`
 	// Uploaded is the number of files in the volume that the manifest lists. Renamed is the number of
 	// deleted files that appear to be added under another name.
@@ -113,21 +117,23 @@ type SyncPlan struct {
 	Renamed  int `cbor:"10,keyasint,omitempty"`
 	// OtherSource means that the sync would undo what was uploaded from another directory.
 	OtherSource bool `cbor:"11,keyasint,omitempty"`
-	// NoManifest means that the host does not know which files were uploaded. All files that the source
-	// lacks are then deleted, and only those that are newer on the host count as Foreign.
+	// NoManifest means that the host does not know which files were uploaded. The sync then deletes
+	// all files that the source lacks. Foreign counts only the replaced files that are newer on the
+	// host.
 	NoManifest bool `cbor:"12,keyasint,omitempty"`
 	// Interrupted means that an earlier sync has left the copy unusable.
 	Interrupted bool `cbor:"13,keyasint,omitempty"`
 
-	// The remaining fields are set only with SyncOptions.Only.
+	// The next two fields are set only with SyncOptions.Only.
 
-	// Unfinished are the paths of the interrupted sync. An approved sync must cover them.
+	// Unfinished are the paths that an interrupted sync left incomplete. The next sync must include
+	// them.
 	Unfinished [][]byte `cbor:"30,keyasint,omitempty"`
 	// Newest is the latest modification time of the replaced and deleted files, in Unix nanoseconds.
 	Newest int64 `cbor:"31,keyasint,omitempty"`
 
-	// Hosts of 0.9.0 do not set the remaining fields, and reject an approved plan that has them. See
-	// VolumeSource.EstimatePlan.
+	// Hosts that run 0.9.0 do not set the remaining fields, and reject an approved plan that
+	// contains them. See VolumeSource.EstimatePlan.
 
 	Loss *SyncLoss `cbor:"14,keyasint,omitempty"`
 	// Linked are symlinks in the source that point outside it, where the host instead has files
@@ -141,18 +147,18 @@ type SyncLoss struct {
 	Total int64 `cbor:"1,keyasint,omitempty"`
 	// Deleted is the size of the deleted files that were not renamed.
 	Deleted int64 `cbor:"2,keyasint,omitempty"`
-	// Shrunk is by how much the replaced files get smaller. Files that grow do not offset it.
+	// Shrunk is the total size that replaced files lose. Files that grow do not offset it.
 	Shrunk int64 `cbor:"3,keyasint,omitempty"`
-	// Truncated are the replaced files that lose more than half of their size, and TruncatedBy is their
-	// part of Shrunk.
+	// Truncated are the replaced files that lose more than half of their size, and TruncatedBy is
+	// the size that they lose, which is included in Shrunk.
 	Truncated   SyncFiles `cbor:"4,keyasint"`
 	TruncatedBy int64     `cbor:"5,keyasint,omitempty"`
 }
 
 // EstimatePlan recomputes a plan on the client, for an older host that has reported one without a
-// Loss. there is the listing of the volume on the host, and manifestFile is the client's copy of
-// the manifest. If that copy is missing or leads to a different plan than the host's, every file on
-// the host counts as uploaded.
+// Loss. The there argument is the listing of the volume on the host, and manifestFile is the
+// client's copy of the manifest. If that copy is missing or leads to a different plan than the
+// host's, every file on the host counts as uploaded.
 func (s *VolumeSource) EstimatePlan(reported SyncPlan, there VolumeTree, manifestFile string, how SyncOptions) (SyncPlan, error) {
 	local, err := seedSource(s.Dir, s.Tree, nil)
 	if err != nil {
@@ -191,15 +197,15 @@ func (s *VolumeSource) EstimatePlan(reported SyncPlan, there VolumeTree, manifes
 // Changes returns the number of files and directories that the sync changes.
 func (p SyncPlan) Changes() int { return p.Added.Count + p.Replaced.Count + p.Deleted.Count + p.Dirs }
 
-// exceeds reports whether p is more destructive than the approved plan. The work that remains after
-// an interrupted sync does not exceed the plan that was approved for it.
+// exceeds reports whether p is more destructive than the approved plan. A smaller plan passes, so
+// an interrupted sync can resume with its original approval.
 func (p SyncPlan) exceeds(approved SyncPlan) bool {
 	switch {
 	case p.Changes() > 0 && approved.Changes() == 0:
 		return true
 	case p.OtherSource && !approved.OtherSource:
 		return true
-	case p.Newest > approved.Newest: // a job has written since
+	case p.Newest > approved.Newest: // a file to overwrite or delete was modified after the approval
 		return true
 	}
 	return p.Deleted.Count > approved.Deleted.Count || p.Foreign.Count > approved.Foreign.Count

@@ -60,7 +60,7 @@ func (v *hostVolume) syncState() SyncState {
 
 func (s *hostSync) unlock() {
 	if s.lock != nil {
-		_ = s.lock.Close() // it has no contents
+		_ = s.lock.Close() // the lock file is empty, so no data can be lost
 	}
 }
 
@@ -111,10 +111,12 @@ func (r *receiver) lockSync(ctx context.Context) (err error) {
 		if r.sync.lock, err = volumedir.TryLockSync(r.sync.volume.path); r.sync.lock != nil || err != nil {
 			return err
 		}
-		if tries == 10 { // the previous step of the same command can take a moment to end
+		// Do not report the wait immediately, because the previous step of the same command can
+		// take a moment to release the lock.
+		if tries == 10 {
 			r.note(fmt.Sprintf("waiting for another sync of this volume; an abandoned one ends after %v", seedSilence))
 		}
-		_ = clock.Sleep(ctx, stagePoll) // working reports the cause
+		_ = clock.Sleep(ctx, stagePoll) // r.working, below, reports a canceled ctx
 		if err := r.working(ctx); err != nil {
 			return err
 		}
@@ -208,8 +210,9 @@ func needsSpace(err error) error {
 	return fmt.Errorf("%w; free disk space on the host and run the command again", err)
 }
 
-// checkReadable fails if an uploaded file is missing from a listing only because its directory is
-// unreadable. The sync would forget that file instead of deleting it. old can be nil.
+// checkReadable fails if a file in the old manifest is missing from the host's listing only because
+// its directory is unreadable. The sync would otherwise drop that file from the manifest without
+// deleting it. old can be nil.
 func checkReadable(root *os.Root, old *volumeManifest, there map[string]manifest.Version) error {
 	if old == nil {
 		return nil
@@ -230,7 +233,8 @@ func partOf(name string, n int) string {
 	return dir + partName(base, n)
 }
 
-// beginSync performs the steps before the upload.
+// beginSync performs the steps that precede the upload: it writes the pending manifest, marks the
+// volume as half-synced, and deletes the unwanted files.
 func (r *receiver) beginSync(ctx context.Context) error {
 	p, dir, root := r.sync.plan, r.target.path, r.target.root
 	r.removeParts(func(name string) bool { return !p.send[name] })
@@ -328,7 +332,7 @@ func (r *receiver) flushSync() error {
 	}
 	names := map[string]bool{}
 	for _, name := range p.remove {
-		delete(names, name) // a directory that is gone
+		delete(names, name) // a removed directory cannot be flushed
 		names[path.Dir(name)] = true
 	}
 	for name := range p.send {
@@ -349,8 +353,9 @@ func (r *receiver) flushSync() error {
 	return nil
 }
 
-// storedRecord returns the record of an entry that was just written. The stored version differs from
-// the listed one if the file was edited during the upload, or if the file system rounds times.
+// storedRecord returns the manifest record for an entry that was just written. It sets
+// Record.Stored if the file on disk differs from the client's listing, which happens if the file
+// was edited during the upload, or if the file system rounds times.
 func storedRecord(root *os.Root, e *entry) (manifest.Record, error) {
 	record := recordOf(e)
 	if e.Type != typeFile {

@@ -90,7 +90,7 @@ func (p *syncPlanner) planPathUpload(e *entry) error {
 }
 
 func (p *syncPlanner) planPathRemovals() error {
-	occupied := map[string]bool{} // the directories in which something stays
+	occupied := map[string]bool{} // directories that keep at least one entry
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.there))) {
 		there, e := p.there[name], p.local[name]
 		isWanted := e != nil && versionOf(e).Kind == there.Kind
@@ -120,13 +120,15 @@ func (p *syncPlanner) planPathRemovals() error {
 	return nil
 }
 
-// lose notes that the plan replaces or deletes a file on the host.
+// lose records that the plan replaces or deletes a file on the host. In an output volume, every
+// such file counts as written by a job.
 func (p *syncPlanner) lose(name string) {
 	p.Foreign.add(name)
 	p.Newest = max(p.Newest, p.there[name].Modified)
 }
 
-// topPending returns the pending paths that are not inside another one.
+// topPending returns the paths whose records are Pending, omitting any that are inside another such
+// path.
 func (m *volumeManifest) topPending() (names [][]byte) {
 	for _, name := range slices.Sorted(maps.Keys(m.records)) {
 		isTop := m.records[name].Pending
@@ -141,8 +143,8 @@ func (m *volumeManifest) topPending() (names [][]byte) {
 	return names
 }
 
-// checkNotHalfSynced keeps the named paths of a volume from being downloaded while they are a mix of
-// two versions.
+// checkNotHalfSynced refuses to download the named paths of a volume while an unfinished sync
+// leaves them with a mix of old and new files.
 func checkNotHalfSynced(dir string, named [][]byte) error {
 	if len(named) == 0 || !volumedir.IsHalfSynced(dir) {
 		return nil

@@ -63,7 +63,8 @@ func recordOf(e *entry) manifest.Record {
 	return manifest.Record{Name: e.Path, Local: versionOf(e), Changed: e.Changed}
 }
 
-// looksEqual compares versions from different machines. Windows stores times less precisely.
+// looksEqual reports whether two versions from different machines match. It ignores time
+// differences below a microsecond, because Windows stores times less precisely.
 func looksEqual(a, b manifest.Version) bool {
 	if time.Duration(a.Modified-b.Modified).Abs() < time.Microsecond {
 		a.Modified = b.Modified
@@ -72,8 +73,8 @@ func looksEqual(a, b manifest.Version) bool {
 }
 
 // isUploaded reports whether the file on the host is a version that rc uploaded, according to its
-// manifest record. If the record has no stored version or is pending, a match with the client's
-// version counts too.
+// manifest record. That is true if the file matches r.Stored. If r.Stored is nil or r is pending, a
+// match with r.Local counts too.
 func isUploaded(r manifest.Record, there manifest.Version) bool {
 	if r.Stored != nil && r.Stored.Equal(there) {
 		return true
@@ -86,14 +87,15 @@ type syncPlanner struct {
 	SyncOptions
 	SyncPlan
 	old   *volumeManifest
-	there map[string]manifest.Version // on the host
+	there map[string]manifest.Version // the files on the host
 	local map[string]*entry
 
-	next   *volumeManifest // its records are Pending for the paths in send and remove
+	next   *volumeManifest // the new manifest; paths in send and remove are Pending
 	send   map[string]bool
 	linked map[string]bool // see SyncPlan.Linked
-	remove []string        // each directory follows its contents
-	// growth is the net change in size, and overlap the largest file that briefly exists twice.
+	remove []string        // the paths to delete, each directory after its contents
+	// growth is the net change in the volume's size, in bytes. overlap is the extra space needed
+	// while the old and new versions of a replaced file briefly both exist.
 	growth, overlap int64
 }
 
@@ -128,7 +130,7 @@ func (p *syncPlanner) recorded(name string) (manifest.Record, bool) {
 	return r, known
 }
 
-// planListed decides about a path that the client has.
+// planListed plans what to do with one entry of the client's file list.
 func (p *syncPlanner) planListed(e *entry) {
 	name, next := string(e.Path), recordOf(e)
 	there, exists := p.there[name]
@@ -142,7 +144,9 @@ func (p *syncPlanner) planListed(e *entry) {
 	hasLinkTarget := exists && e.isOutside() && there.Kind != manifest.Link && !uploaded
 
 	switch {
-	case hasLinkTarget: // rc volume add advises uploading the link's target with rc cp -L
+	// The client has a symlink that points outside the source, but the host has real files there.
+	// Keep them, because rc volume add advises uploading a link's target with rc cp -L.
+	case hasLinkTarget:
 		p.Linked.add(name)
 		p.linked[name] = true
 		next.Stored = &manifest.Version{}
@@ -206,7 +210,8 @@ func (p *syncPlanner) planUpload(e *entry, tally *SyncFiles) {
 	p.growth += e.Size
 }
 
-// planRemovals decides about the paths on the host that the client lacks, or has with another type.
+// planRemovals decides whether to delete each path on the host that the client lacks, or that has a
+// different file type on the client.
 func (p *syncPlanner) planRemovals() error {
 	type contents struct{ size, modified int64 }
 	added := map[contents]int{}
@@ -215,7 +220,7 @@ func (p *syncPlanner) planRemovals() error {
 			added[contents{e.Size, e.Modified}]++
 		}
 	}
-	occupied := map[string]bool{} // the directories in which something stays
+	occupied := map[string]bool{} // directories that keep at least one entry
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.there))) {
 		there, e := p.there[name], p.local[name]
 		old, known := p.recorded(name)
@@ -294,8 +299,9 @@ func (p *syncPlanner) retyped(name string) string {
 
 func (p *syncPlanner) isInTheWay(name string) bool { return p.retyped(name) != "" }
 
-// planSources decides whether the sync undoes the work of another source, and which sources are
-// current afterwards.
+// planSources sets OtherSource if the sync would undo changes that were uploaded from another local
+// directory. It also computes the new manifest's Header.Current, which records the sources that the
+// volume is up to date with.
 func (p *syncPlanner) planSources() {
 	source := p.next.Source
 	current, known := p.old.Current[source]

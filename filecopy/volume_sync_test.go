@@ -16,14 +16,15 @@ import (
 	"rcd/internal/volumedir"
 )
 
-// syncedVolume is testVolume, and the local directory from which it was seeded.
+// syncedVolume pairs the host directory of testVolume with the local directory from which it was
+// filled.
 type syncedVolume struct {
 	t           *testing.T
 	host, local string
 }
 
-// script runs shell commands in a directory. The clock of file times is coarse, so it ends by waiting
-// for the next tick.
+// script runs shell commands in a directory. File timestamps have a coarse resolution, so it then
+// sleeps briefly to give later changes a different time.
 func (v syncedVolume) script(dir, commands string) {
 	v.t.Helper()
 	cmd := exec.Command("sh", "-ec", commands+"\nsleep 0.02")
@@ -137,7 +138,9 @@ func TestASyncAppliesLocalChangesAndKnowsWhatJobsWrote(t *testing.T) {
 		dog   = "labels=dog link>labels " + train + val
 	)
 	for name, c := range map[string]struct {
-		local, job string // the job runs second
+		// local and job are shell scripts. local edits the local directory first, and job then
+		// edits the host's copy, as a job would.
+		local, job string
 		how        SyncOptions
 		noManifest bool
 		plan, want string
