@@ -19,21 +19,23 @@ import (
 
 const (
 	batchRecords = 1024
-	// maxBatch limits a message. It allows for the longest name and link target in every record.
+	// maxBatch is the maximum size of a message, in bytes. It allows 10 KiB per record, which is
+	// enough for the longest name and link target.
 	maxBatch = batchRecords * 10 << 10
 )
 
-// Kind is the type of a directory entry. The zero value means that there is none.
+// Kind is the type of a directory entry. The zero value means that the entry does not exist.
 type Kind uint8
 
-// The kinds of entries. The values are stored.
+// The kinds of entries. The values are stored in manifest files, so they must not change.
 const (
 	File Kind = iota + 1
 	Dir
 	Link
 )
 
-// Version identifies the contents of an entry, without reading a file. A directory has only a Kind.
+// Version identifies the contents of an entry by its metadata, so that files can be compared
+// without reading them. For a directory, only Kind is set.
 type Version struct {
 	Kind     Kind   `cbor:"1,keyasint,omitempty"`
 	Size     int64  `cbor:"2,keyasint,omitempty"`
@@ -50,14 +52,14 @@ func (v Version) Equal(other Version) bool {
 type Record struct {
 	Name  []byte  `cbor:"1,keyasint"` // relative, with slashes
 	Local Version `cbor:"2,keyasint"`
-	// Changed is the local file's ctime on Header.Source, or 0 if it is unknown. It reveals edits that
-	// preserve both size and mtime.
+	// Changed is the file's ctime in the local directory that Header.Source identifies, or 0 if it
+	// is unknown. It reveals edits that preserve both size and mtime.
 	Changed int64 `cbor:"3,keyasint,omitempty"`
 
 	// The remaining fields are used only on the host.
 
-	// Stored is the version that rc may replace or delete. It is nil if that equals Local, and has no
-	// Kind if rc did not write the file.
+	// Stored is the version of the file on the host that rc may replace or delete. It is nil if
+	// that version equals Local. Its Kind is zero if rc did not write the file.
 	Stored *Version `cbor:"4,keyasint,omitempty"`
 	// Pending means that a sync has started to change the path from Stored to Local, and may not
 	// have finished.
@@ -78,7 +80,7 @@ type Header struct {
 	Since int64 `cbor:"3,keyasint,omitempty"`
 }
 
-// Write durably replaces a manifest. It sorts records.
+// Write durably replaces a manifest. It sorts the records slice in place.
 func Write(file string, h Header, records []Record) error {
 	slices.SortFunc(records, func(a, b Record) int { return pathorder.Compare(a.Name, b.Name) })
 	return durable.Write(file, 0o600, func(w io.Writer) error {
@@ -126,7 +128,7 @@ func (r *Reader) Close() { _ = r.file.Close() } // it was only read
 // Next returns the next record, or nil after the last one. The error matches ErrDamaged.
 func (r *Reader) Next() (*Record, error) {
 	if len(r.batch) == 0 && !r.ended {
-		r.batch = nil // earlier records stay valid
+		r.batch = nil // decode into a new slice, so that returned records stay valid
 		if err := r.read(&r.batch); err != nil {
 			return nil, err
 		}

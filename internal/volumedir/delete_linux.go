@@ -14,11 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file deletes the files of managed volumes. It never follows a link below Parent, and never
-// enters a mount at or below the PROJECT directory, because either can lead to another volume. It
-// creates no files, so it works on a full disk.
+// This file deletes the files of managed volumes. Their paths have the form
+// rc-volumes/USER/PROJECT/NAME. It never follows a symlink below rc-volumes, and never enters a
+// mount at or below the PROJECT directory, because either can lead to another volume. It creates no
+// files, so it works on a full disk.
 
-// CheckClear returns the error with which Clear would refuse to begin. It changes nothing.
+// CheckClear runs the checks that Clear makes before it deletes anything, and returns their error.
+// It changes nothing.
 func (o Owner) CheckClear(ctx context.Context, s Stored, below string) error {
 	parent, err := o.openDeletable(ctx, s, below)
 	if err == nil {
@@ -71,7 +73,7 @@ func (s Stored) whileDeleting() Stored {
 	return Stored{Dir: path.Join(path.Dir(s.Dir), "."+path.Base(s.Volume)+deletingSuffix), Kind: Deleting, Volume: s.Volume}
 }
 
-// refusal is an error that has left the directory as it was.
+// refusal wraps an error that occurred before anything in the directory was deleted.
 type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }
@@ -167,7 +169,7 @@ func explain(err error) error {
 func (d dir) findMount(ctx context.Context, name string) error {
 	var stat unix.Statx_t
 	if unix.Statx(d.fd, name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &stat) == nil {
-		if stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 { // also set for a file
+		if stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 { // also set for a bind-mounted file
 			return fmt.Errorf("%q %w", path.Join(d.path, name), errMount)
 		}
 		if stat.Mode&unix.S_IFMT != unix.S_IFDIR {
@@ -223,7 +225,8 @@ func (d dir) lockSync(name string) (unlock func(), _ error) {
 
 // lockFile locks f exclusively without waiting. It takes ownership of f, which unlock closes.
 func lockFile(f *os.File) (unlock func(), _ error) {
-	// Other errors mean that the file system has no locks.
+	// Only EWOULDBLOCK means that the lock is taken. Any other error means that the file system
+	// does not support locks, so proceed without one.
 	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
 		_ = f.Close()
 		return nil, errors.New("the volume is still being copied, synced or deleted; stop that command first")
@@ -264,8 +267,9 @@ func (d dir) empty(ctx context.Context, name string) error {
 	return err
 }
 
-// makeWritable prepares a read-only directory, which is common in datasets, for deletions. The next
-// access reports any error.
+// makeWritable grants the owner full access to a directory, so that its entries can be deleted.
+// Read-only directories are common in datasets. Errors are ignored, because the next access reports
+// them.
 func (d dir) makeWritable() {
 	var stat unix.Stat_t
 	if unix.Fstat(d.fd, &stat) == nil && stat.Mode&unix.S_IRWXU != unix.S_IRWXU {

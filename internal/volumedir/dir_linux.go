@@ -15,8 +15,9 @@ import (
 // agent's descriptors. A path of PATH_MAX bytes cannot be deeper.
 const maxDepth = 2048
 
-// readFlags open a file that a user may have replaced. A pipe must not block the agent, and a link
-// must not lead it to a device, such as a terminal that could then send it signals.
+// readFlags are the flags for opening a file that a user may have replaced with something else. A
+// named pipe must not block the agent. A symlink must not lead the agent to a device, such as a
+// terminal that could then send it signals.
 const readFlags = os.O_RDONLY | unix.O_NONBLOCK | unix.O_NOFOLLOW | unix.O_NOCTTY
 
 var (
@@ -42,9 +43,10 @@ func (d dir) failure(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: filepath.Join(d.path, name), Err: err}
 }
 
-// openParent opens Parent, which can be a symlink. It resolves symlinks itself, from their target
-// paths. The kernel would follow a link in /proc/self/fd straight to a directory that the agent has
-// open for another user.
+// openParent opens the account's rc-volumes directory (Parent), which can be a symlink. It resolves
+// symlinks by reading their target paths, instead of letting the kernel follow them. The kernel
+// would follow a link into /proc/self/fd straight to a directory that the agent has open for
+// another user.
 func (o Owner) openParent() (dir, error) {
 	name := Resolve(o.Home, Parent)
 	if _, err := os.Lstat(name); err != nil {
@@ -64,7 +66,8 @@ func (o Owner) openParent() (dir, error) {
 	return root.descend(strings.Trim(resolved, "/"), dir.open)
 }
 
-// openProject opens the directory that contains s. The USER directory can be a mount point.
+// openProject opens rc-volumes/USER/PROJECT, the directory that contains s. It opens the last
+// element with the open argument. The USER directory can be a mount point.
 func (o Owner) openProject(s Stored, open func(dir, string) (dir, error)) (dir, error) {
 	parent, err := o.openParent()
 	if err != nil {
@@ -124,7 +127,8 @@ func (d dir) enter(name string) (dir, error) {
 	return dir{}, fmt.Errorf("%q %w", child.path, errMount)
 }
 
-// sameMount compares the mounts of two directories. Device numbers would not reveal a bind mount.
+// sameMount reports whether two open directories are on the same mount. It compares mount IDs,
+// because device numbers would not reveal a bind mount.
 func sameMount(a, b int) (bool, error) {
 	var ids [2]unix.Statx_t
 	for i, fd := range []int{a, b} {

@@ -17,7 +17,8 @@ import (
 // MarkerName is the file in SideDir that contains a Marker.
 const MarkerName = "moved"
 
-// maxMarker is enough for the names of all hosts of a volume.
+// maxMarker limits how many bytes of a marker file are read. It is enough for the names of all
+// hosts of a volume.
 const maxMarker = 64 << 10
 
 // Marker records that a volume has moved off this host. It applies only while the volume's
@@ -25,13 +26,14 @@ const maxMarker = 64 << 10
 // atomically.
 type Marker struct {
 	To []string `json:"to" cbor:"1,keyasint"` // the new hosts
-	// Retired is the name of the old directory, which is next to the volume's. It may have been deleted.
+	// Retired is the name to which the volume's directory was renamed, within the same parent. That
+	// directory may have been deleted since.
 	Retired string `json:"retired" cbor:"2,keyasint"`
 	// Pending means that the new host has not confirmed its copy, so the retired one is still current.
 	Pending bool `json:"pending,omitempty" cbor:"3,keyasint,omitempty"`
 }
 
-// RetiredPrefix returns how the names of a volume's retired copies begin.
+// RetiredPrefix returns the name prefix of the retired copies of the volume in dir.
 func RetiredPrefix(dir string) string { return "." + filepath.Base(dir) + ".retired-" }
 
 // ReadMarker returns the marker of the volume at the absolute path dir. It returns nil if there is

@@ -15,7 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usedFile is an empty file in a SideDir. Its modification time is the last use by a job.
+// usedFile is an empty file in a SideDir. Its modification time records when a job last used the
+// volume.
 const usedFile = "used"
 
 // Found is a directory that List has found.
@@ -70,7 +71,8 @@ func (o Owner) List(userDir string, limit int) (found []Found, _ error) {
 	return found, err
 }
 
-// isAbsent reports whether an error means that there is no directory with a name.
+// isAbsent reports whether err means that a path is missing, or is a symlink or a file instead of a
+// directory.
 func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errLink) }
 
 // describe returns the Found entry for name, which is a path relative to the home directory. d must
@@ -111,7 +113,8 @@ type Size struct {
 	Partial      bool      // something was unreadable
 }
 
-// Measure walks a directory, except for links and other mounts in it.
+// Measure returns the total size of the files in s. It follows no symlinks, and enters no mounts
+// inside s.
 func (o Owner) Measure(ctx context.Context, s Stored) (size Size, _ error) {
 	project, err := o.openProject(s, dir.open)
 	if err != nil {
@@ -181,6 +184,6 @@ func (o Owner) MarkUsed(s Stored) error {
 		return err
 	}
 	defer side.close()
-	_ = unix.Mknodat(side.fd, usedFile, unix.S_IFREG|0o666, 0) // it may exist
+	_ = unix.Mknodat(side.fd, usedFile, unix.S_IFREG|0o666, 0) // the file may already exist
 	return side.failure("touch", usedFile, unix.UtimesNanoAt(side.fd, usedFile, nil, unix.AT_SYMLINK_NOFOLLOW))
 }

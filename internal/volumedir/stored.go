@@ -50,7 +50,8 @@ func ParseStored(dir string) (Stored, bool) {
 	return Stored{}, false
 }
 
-// UserDir returns the USER element, which is a name as model.Volume.ForUser encodes it.
+// UserDir returns the USER element of s.Dir: the user's name, percent-encoded as in
+// model.Volume.ForUser.
 func (s Stored) UserDir() string { return strings.Split(s.Dir, "/")[1] }
 
 // User returns the name of the user who owns the directory.
@@ -61,11 +62,12 @@ func (s Stored) User() string {
 	return s.UserDir()
 }
 
-// Project returns the PROJECT element.
+// Project returns the PROJECT element of s.Dir.
 func (s Stored) Project() string { return path.Base(path.Dir(s.Dir)) }
 
-// Overlaps reports whether a job that mounts the host directory mounted can see files in dir, the
-// Dir of a Stored. Paths are compared from the USER element on, because Parent can be a symlink.
+// Overlaps reports whether a job can see files in dir, which is a Stored.Dir, if it mounts the host
+// directory given as mounted. The paths are compared starting at the USER element, because
+// rc-volumes can be a symlink.
 func Overlaps(dir, mounted string) bool {
 	if !strings.HasPrefix(mounted, "/") {
 		mounted = "/" + mounted

@@ -22,8 +22,8 @@ const (
 // ManifestFile returns the path of the manifest of the volume at the absolute path dir.
 func ManifestFile(dir string) string { return filepath.Join(SideDir(dir), manifestName) }
 
-// TryLockSync excludes other syncs of a volume until the file is closed. It returns nil if another
-// process has the lock.
+// TryLockSync takes a volume's sync lock without waiting, and returns the lock file. Closing the
+// file releases the lock. It returns a nil file and no error if another process holds the lock.
 func TryLockSync(dir string) (*os.File, error) {
 	if err := os.Mkdir(SideDir(dir), 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err

@@ -8,10 +8,10 @@ import (
 // UnmountedEnv is the environment variable in which the agent passes Unmounted to a file transfer.
 const UnmountedEnv = "RC_UNMOUNTED"
 
-// Unmounted is the set of mount points on local disks at which nothing is currently mounted. The
-// value is true if a file system is always required there. If it is false, the file system counts
-// as missing only while the directory is empty, because files suggest that the directory is used
-// without a mount.
+// Unmounted is the set of mount points on local disks at which nothing is currently mounted. A
+// mount point maps to true if a file system is always required there. If it maps to false, the file
+// system counts as missing only while the directory is empty, because files in it suggest that it
+// is used without a mount.
 type Unmounted map[string]bool
 
 // String returns the value for UnmountedEnv.

@@ -147,7 +147,8 @@ type endsWhenGone struct {
 	files []string
 }
 
-func (c *endsWhenGone) Value(any) any { return nil } // context.Cause would ask the parent
+// Value hides the parent context, which context.Cause would otherwise consult instead of Err.
+func (c *endsWhenGone) Value(any) any { return nil }
 
 func (c *endsWhenGone) Err() error {
 	for _, name := range c.files {
@@ -184,7 +185,7 @@ func TestADeletionNeverFollowsALink(t *testing.T) {
 }
 
 func TestADeletionNeverEntersAMount(t *testing.T) {
-	runtime.LockOSThread() // the namespace ends with this thread
+	runtime.LockOSThread() // the new mount namespace belongs to this thread, and ends with it
 	if unix.Unshare(unix.CLONE_NEWNS) != nil {
 		t.Skip("only root can mount: run the tests as root")
 	}
