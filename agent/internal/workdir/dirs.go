@@ -65,8 +65,9 @@ type Config struct {
 	// WrittenOutside, if set, returns for each running job the total size of the files on a disk
 	// that it has open for writing outside the job directories.
 	WrittenOutside func(device uint64) map[uint64]int64
-	// Volumes, if set, measures the volumes on a disk now. It can take a few seconds. submitters are
-	// the users with job directories on that disk. Their accounts are searched for volumes too.
+	// Volumes, if set, measures the current size of the volumes on a disk, which can take a few
+	// seconds. submitters lists the users who have job directories on that disk, so that their
+	// accounts can be searched for volumes too.
 	Volumes func(ctx context.Context, disk room.Disk, submitters []string) VolumeSpace
 	// RemoveCopyRecords, if set, deletes the data that finished copy jobs left in DataDir.
 	RemoveCopyRecords func(context.Context)
@@ -91,7 +92,7 @@ type Dirs struct {
 	watches  map[uint64]watch // by device; accessed only by Relieve
 	released atomic.Int64     // when a directory may last have become evictable, in Unix nanoseconds
 	low      atomic.Pointer[wire.LowDisk]
-	short    atomic.Pointer[map[uint64]bool] // watch.short by device
+	short    atomic.Pointer[map[uint64]bool] // each disk's watch.short, by device number; read by Copes
 	sizes    map[string]cachedSize           // by directory; accessed only by Usage
 
 	names sync.Mutex // held while a directory or its origin is checked and then changed
@@ -244,7 +245,8 @@ type origin struct {
 	Fetched string `json:"fetched,omitempty"`
 	// Store names the directory that holds the job's --setup environment, if any.
 	Store string `json:"store,omitempty"`
-	// Submitter is the name of the user whom Usage charges for the directory.
+	// Submitter is the user who submitted the job. Usage attributes the directory's size to that
+	// user.
 	Submitter string `json:"submitter,omitempty"`
 
 	// These fields describe a directory that Prepare built.

@@ -47,7 +47,9 @@ func TestStrippingAJobDirectoryKeepsItsCloneForTheNextJob(t *testing.T) {
 	h := newHost(t, 100<<30/unit)
 	h.finish(1, "ann", 1, 1)
 	store := h.environment(1, "torch", time.Hour)
-	h.updateOrigin(1, func(o *origin) { o.Outputs = true }) // so that the next sweep strips it
+	// Mark the job as having received generated files through --mirror. Sweep then strips the job's
+	// directory, which means that it deletes everything but the results.
+	h.updateOrigin(1, func(o *origin) { o.Outputs = true })
 	venv := filepath.Join(h.dir(1), ".venv")
 	h.must(os.Mkdir(venv, 0o700))
 	h.must(os.WriteFile(venv+"/pyvenv.cfg", nil, 0o600))

@@ -56,7 +56,8 @@ func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
 	}
 	r.sync(r.finished[0]) // earlier deletions may free enough once they are committed
 	for ctx.Err() == nil && r.short(goal) {
-		// The disk may have filled up since the caller stopped evicting replaceable data.
+		// Evict replaceable data again before any last copy. The caller may have stopped with some
+		// of that data left, and the disk may have filled up since.
 		if exhausted := r.freeReplaceable(ctx, goal); !exhausted {
 			continue
 		}
@@ -71,9 +72,10 @@ func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
 	}
 }
 
-// evictVictims selects last copies and evicts them. The selection assumes that the controllers
-// still store the results that were uploaded to them. If the controllers report otherwise for a
-// victim, evictVictims stops and returns true.
+// evictVictims selects job directories that contain the last copy of their results, and evicts
+// them. The selection assumes that the controllers still store any results that were uploaded to
+// them. If the controllers deny that for a selected directory, evictVictims stops and returns true,
+// so that the caller can select again.
 func (r *relief) evictVictims(ctx context.Context, goal room.Space, c Claim) (denied bool) {
 	why := causeRoom
 	if c == claimAll {
@@ -88,7 +90,7 @@ func (r *relief) evictVictims(ctx context.Context, goal room.Space, c Claim) (de
 				return true
 			}
 		}
-		r.volumes = nil // a volume may have grown since the selection
+		r.volumes = nil // make isSpared measure again, in case a volume has grown
 		if due() {
 			r.removeAndMeasure(v, why, r.lack(goal))
 		}

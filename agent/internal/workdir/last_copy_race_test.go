@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// fill lets another program fill the disk until that many units are free.
+// fill simulates another program that fills the disk until only free units of space remain.
 func (h *host) fill(free int64) {
 	path := filepath.Join(h.base, "other")
 	h.must(os.WriteFile(path, nil, 0o600))
@@ -18,7 +18,8 @@ func (h *host) fill(free int64) {
 	h.must(os.Truncate(path, d.Free.Bytes-free*unit))
 }
 
-// denyRelease makes the controllers deny the release of one job, as after evicting its results.
+// denyRelease simulates controllers that have evicted one job's results: they answer a release
+// request for that job with ErrNotStored.
 func (h *host) denyRelease(evicted uint64) {
 	h.Release = func(_ context.Context, job uint64, _ wire.ResultsRelease) error {
 		if job == evicted {
@@ -56,13 +57,14 @@ func TestADeniedReleaseSelectsAnotherVictim(t *testing.T) {
 	}
 }
 
-// Each iteration fills the disk at a different point of an eviction pass: just before its first
-// measurement, then just before its second, and so on.
+// Each iteration fills the disk at a different point of an eviction pass: just before the pass
+// first measures free space, then just before its second measurement, and so on.
 func TestReplaceableDataGoesFirstWheneverTheDiskFillsUp(t *testing.T) {
 	for moment, filled := 0, true; filled; moment++ {
 		h := newHost(t, 100)
 		h.train(3, 4)
-		h.finish(4, "ann", 2, 0) // its input is in the cache and in its directory
+		// Job 4 provides the replaceable data: its input is in both the cache and its directory.
+		h.finish(4, "ann", 2, 0)
 		h.store(2)
 		h.store(3)
 		h.denyRelease(2)

@@ -41,9 +41,11 @@ type relief struct {
 	// uninformed means that the pass began without a current list from the leader. It may have
 	// skipped replaceable data, so it must not evict last copies.
 	uninformed bool
-	// reached is set whenever relief.short finds enough free space; see freeReplaceable.
+	// reached is set whenever relief.short finds that free space has reached the goal. It tells
+	// freeReplaceable that eviction may have stopped early.
 	reached bool
-	// recent and volumes are set by isSpared when it first needs them.
+	// recent and volumes cache the measurements that isSpared needs. If they are nil, isSpared
+	// measures again.
 	recent  map[string]recentResults
 	volumes *VolumeSpace
 }
@@ -143,7 +145,9 @@ func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Dur
 
 // freeReclaimable evicts replaceable files of finished jobs until goal is reached.
 func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
-	r.recent = nil // uploaded or fetched results may prove to be last copies
+	// Clear isSpared's cache, because results that counted as replaceable (uploaded or fetched) may
+	// turn out below to be last copies.
+	r.recent = nil
 	r.freeFetched(ctx, goal)
 	r.each(ctx, goal, func(e entry) (removed bool) {
 		u := r.measure(ctx, e)
@@ -159,10 +163,10 @@ func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.isReplaced(e.path) && r.remove(e, causeReplaced) })
 }
 
-// freeReplaceable evicts all kinds of replaceable data until goal is reached. It returns true if
-// the goal was never reached, so the pass has evicted all the replaceable data that it could. If it
-// returns false, some may remain even if space is short again by then, because running jobs keep
-// writing.
+// freeReplaceable evicts all kinds of replaceable data until free space reaches goal. exhausted is
+// true if free space stayed below goal throughout, which means that there is no more replaceable
+// data to evict. Otherwise, eviction may have stopped early. Some replaceable data can then remain,
+// even if running jobs have already filled the disk again.
 func (r *relief) freeReplaceable(ctx context.Context, goal room.Space) (exhausted bool) {
 	r.reached = false
 	r.freeAnyFetched(ctx, goal)
@@ -292,7 +296,8 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r.freeAnyFetched(ctx, disk.HostReserve())
 	r.freeCache(ctx, disk.Headroom(), cacheGrace)
 	r.freeCache(ctx, disk.HostReserve(), 0)
-	goal := disk.Headroom().Minus(r.cacheSize()) // count the cache as free, since it is the cheapest to evict later
+	// Count the cache as free space, because it is the cheapest data to evict later.
+	goal := disk.Headroom().Minus(r.cacheSize())
 	goal.Bytes = max(goal.Bytes, disk.HostReserve().Bytes)
 	r.freeEnvironments(ctx, goal, environmentGrace)
 	r.freeReclaimable(ctx, goal)
@@ -305,9 +310,13 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r.nameLargest(ctx, w)
 }
 
-// warning returns a low-disk warning if space is short and results are at risk or protected,
-// eviction has stalled, or the disk is below its reserve while job files exist. Otherwise it
-// returns nil. short is as in watch.
+// warning returns a low-disk warning, or nil. short reports whether free space would stay low even
+// after evicting all replaceable data; see watch.short. A warning requires short and at least one
+// of these conditions:
+//
+//   - Some results are at risk of eviction, or are protected from it.
+//   - Eviction has stalled.
+//   - Free space is below the host's reserve, and the host has job directories.
 func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 	lack := r.lack(r.disk.Comfortable()).Minus(r.cacheSize())
 	low := &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes, Stalled: r.isStalled()}
@@ -323,7 +332,7 @@ func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 		case isProtected(e):
 			o := readOrigin(e.path)
 			protected[o.runIn(e.path).Job] += results.Bytes
-		case r.isSpared(ctx, e): // not at risk
+		case r.isSpared(ctx, e): // cleanup does not evict these results, so they are not at risk
 		default:
 			low.AtRisk, low.Jobs = low.AtRisk+results.Bytes, low.Jobs+1
 			o := readOrigin(e.path)
@@ -341,12 +350,13 @@ func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 	return low, true
 }
 
-// Copes reports whether Relieve watches the disk with a device number, and can still keep enough of it free
-// by evicting replaceable data. It does no disk I/O.
+// Copes reports whether Relieve can keep enough space free on the disk with the given device number
+// by evicting only replaceable data. It returns false for a disk that Relieve does not monitor. It
+// does no disk I/O.
 func (d *Dirs) Copes(device uint64) bool {
 	all := d.short.Load()
 	if all == nil {
-		return true // the first pass has not finished
+		return true // assume so until Relieve has finished its first pass
 	}
 	short, watched := (*all)[device]
 	return watched && !short

@@ -75,7 +75,8 @@ func (r *relief) removeStored(ctx context.Context, e entry) (removed bool) {
 	return r.remove(e, causeStored)
 }
 
-// noteUnconfirmed records that the release of a directory with the usage u failed with err.
+// noteUnconfirmed records that the controllers did not confirm the release of the directory e. u is
+// the directory's measured usage, and err is the error from the release request.
 func (r *relief) noteUnconfirmed(e entry, u usage, err error) {
 	u.unconfirmed, u.releaseDenied = time.Now(), errors.Is(err, ErrNotStored)
 	r.remember(e.path, u)

@@ -143,7 +143,9 @@ func (c *classifier) selects(n *node) (entry, contents bool) {
 	named := n.isDir() && leadsTo(n.path, c.Paths)
 	switch {
 	case c.mirrors && n.path == gitDir && c.base.provenanceOf(n.path, stampOf(&n.stat)) != written:
-	case n.path == packagelist.FileName: // if fetched as a result, it would replace a later job's list
+	case n.path == packagelist.FileName:
+		// The package list is never a result. A fetched copy would replace the list that rc uploads
+		// with a later job.
 	case covers(c.Paths, n.path):
 		entry = c.Part != model.PartRest
 		contents = entry

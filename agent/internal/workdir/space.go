@@ -237,7 +237,9 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	d.removeDrafts((*draft).isExpired)
 	r := &relief{Dirs: d}
 	for _, root := range d.Roots() {
-		eachStore([]string{root}, d.recycleClones) // first, because stripping a directory deletes its clone
+		// Reclaim the environment clones of finished jobs for reuse first. The loop below strips
+		// job directories down to their results, which would delete the clones.
+		eachStore([]string{root}, d.recycleClones)
 		d.removeLeftovers(ctx, root)
 		d.removeStaged(root, func(stopped time.Time) bool { return time.Since(stopped) > stageRetention })
 		for _, e := range d.list(root) {

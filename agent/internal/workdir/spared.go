@@ -10,9 +10,12 @@ import (
 )
 
 // Cleanup cannot delete volumes, so one user's large volume could force it to evict the last copies
-// of everybody else's results. To prevent that, a user's results are spared while they are younger
-// than oldAfter, take less than 1/sparedShare of the disk, and are smaller than the other users'
-// volumes on that disk.
+// of everybody else's results. To prevent that, cleanup spares (does not evict) a user's results if
+// all of these conditions hold:
+//
+//   - The results are younger than oldAfter.
+//   - They take up less than 1/sparedShare of the disk.
+//   - They are smaller than the total of the other users' volumes on that disk.
 const sparedShare = 10
 
 // VolumeSpace is the space that volumes take on one disk.
@@ -20,12 +23,12 @@ type VolumeSpace struct {
 	ByUser map[string]room.Space
 	// Unmeasured lists users with a volume whose current size is unknown.
 	Unmeasured []string
-	// Incomplete means that there may be more volumes.
+	// Incomplete means that the disk may contain volumes that neither field above includes.
 	Incomplete bool
 }
 
-// ofOthers returns the space of all volumes except one user's. known is false if the true sum may be
-// larger.
+// ofOthers returns the total size of the volumes that do not belong to user. known is false if some
+// of them may be unmeasured or missing, so that sum is only a lower bound.
 func (v *VolumeSpace) ofOthers(user string) (sum room.Space, known bool) {
 	for owner, size := range v.ByUser {
 		if owner != user {
@@ -36,16 +39,18 @@ func (v *VolumeSpace) ofOthers(user string) (sum room.Space, known bool) {
 	return sum, !v.Incomplete && !slices.ContainsFunc(v.Unmeasured, isOther)
 }
 
-// recentResults describes a last copy that is younger than oldAfter.
+// recentResults describes a job directory that is younger than oldAfter and contains the last copy
+// of its results.
 type recentResults struct {
 	user string
-	// size is the total of this copy and the user's newer ones. Eviction takes the oldest first, so
-	// that is what the user still has when this copy's turn comes.
+	// size is the total size of these results and the same user's newer last copies. Older ones do
+	// not count, because cleanup evicts the oldest results first.
 	size room.Space
 }
 
-// isSpared reports whether the last copy e must stay because of other users' volumes. Volumes of
-// unknown size count as large.
+// isSpared reports whether cleanup must keep the last copy in e because other users' volumes take
+// up more space; see sparedShare. A volume of unknown size is assumed to be larger than the
+// results.
 func (r *relief) isSpared(ctx context.Context, e entry) bool {
 	if r.Volumes == nil {
 		return false

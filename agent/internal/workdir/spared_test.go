@@ -78,7 +78,8 @@ func TestAVolumeThatGrowsDuringCleanupCounts(t *testing.T) {
 	h.finishAs(1, "bob", 5)
 	volumes := volumesOf("ann", 1)
 	h.Volumes = func(context.Context, room.Disk, []string) VolumeSpace { return volumes }
-	h.Sync = func(string) error { // between the selection and the deletion
+	// Sync runs after cleanup has selected bob's results for eviction, and before it deletes them.
+	h.Sync = func(string) error {
 		volumes = volumesOf("ann", 80)
 		return nil
 	}

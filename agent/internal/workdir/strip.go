@@ -188,7 +188,9 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 	}
 	d.forget(e.path)
 	left := d.measure(ctx, e)
-	if (root != nil || err != nil) && ctx.Err() == nil && !interrupted { // a retry would remove nothing more
+	// If the attempt ran to its end or failed, a retry would remove nothing more. Record that no
+	// inputs remain, so that cleanup does not try again.
+	if (root != nil || err != nil) && ctx.Err() == nil && !interrupted {
 		left.inputs = false
 		d.remember(e.path, left)
 	}

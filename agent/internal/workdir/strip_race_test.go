@@ -8,7 +8,9 @@ import (
 	"time"
 )
 
-// A copy job creates the directory unless Deleted reports true, and Create replaces a stripped one.
+// A download runs as a copy job, which calls Create unless Deleted reports true. Create replaces a
+// directory whose inputs were deleted (a stripped directory), so an outdated answer from Deleted
+// would destroy the results.
 func TestADownloadThatBeginsWhileInputsAreDeletedFindsTheResults(t *testing.T) {
 	h := newHost(t, 100)
 	h.start(1, 1)
@@ -31,10 +33,11 @@ func TestADownloadThatBeginsWhileInputsAreDeletedFindsTheResults(t *testing.T) {
 		})
 		select {
 		case <-checked:
-		case <-time.After(50 * time.Millisecond): // it waits for the lock
+		case <-time.After(50 * time.Millisecond): // Deleted is blocked on h.names
 		}
 	})
-	// The copy job begins just after the last check that the directory is unused.
+	// Start the copy job during cleanup's last check that the directory is unused, which is the
+	// check that runs with h.names locked.
 	h.InUse = func(uint64) bool {
 		if h.names.TryLock() {
 			h.names.Unlock()

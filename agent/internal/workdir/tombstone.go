@@ -110,9 +110,10 @@ func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 	return gone, ran || ranInThisGeneration
 }
 
-// settledOrigin returns a directory's origin and whether the directory exists. It waits for a strip
-// or removal that found the directory unused just before the caller's job began. Otherwise, the
-// caller would go on to Create, which replaces a stripped directory although it contains results.
+// settledOrigin returns a directory's origin and whether the directory exists. It takes d.names,
+// because cleanup may have found the directory unused just before the caller's job began, and may
+// be about to remove it or mark it as stripped (reduced to its results). A caller that missed the
+// mark would go on to call Create, which replaces a stripped directory and so destroys its results.
 func (d *Dirs) settledOrigin(dir string) (o origin, exists bool) {
 	d.names.Lock()
 	defer d.names.Unlock()

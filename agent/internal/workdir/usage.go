@@ -10,25 +10,25 @@ import (
 	"rcd/wire"
 )
 
-// usagePause limits how often Usage measures a directory that may still be changing. The pause is
-// usagePause times the duration of the last walk, or largestPause times on a disk that is low on
-// space.
+// usagePause limits how often Usage measures a directory that may still be changing. After a
+// measurement that took the time d, Usage reuses the result for usagePause*d. If disk space is low,
+// it uses the smaller factor largestPause instead.
 const usagePause = 200
 
-// cachedSize is the result of a walk.
+// cachedSize is the last measurement of a directory's size.
 type cachedSize struct {
 	bytes int64
 	at    time.Time
 	took  time.Duration
-	// final means that no job uses the directory, so its size stays valid until modified or
-	// stripped changes.
+	// final means that no job uses the directory. Its size then stays valid until one of the two
+	// timestamps below changes.
 	final              bool
 	modified, stripped time.Time
 }
 
-// Usage returns the space that each job directory and each environment store takes, keyed by root.
-// An entry's user is empty if the directory does not record one. If urgent is set, cached sizes
-// expire sooner. Usage can take minutes, and must not be called concurrently.
+// Usage returns the disk usage of each job directory and each environment store, grouped by parent
+// directory (see Roots). An entry's User is empty if no submitter is recorded for it. If urgent is
+// set, cached sizes expire sooner. Usage can take minutes, and must not be called concurrently.
 func (d *Dirs) Usage(ctx context.Context, urgent bool) map[string][]wire.StorageUse {
 	pause := time.Duration(usagePause)
 	if urgent {
@@ -51,7 +51,7 @@ func (d *Dirs) Usage(ctx context.Context, urgent bool) map[string][]wire.Storage
 		return now
 	}
 	for _, root := range d.Roots() {
-		users := map[string]string{} // by the name of an environment store
+		users := map[string]string{} // maps each environment store's name to its user
 		for _, e := range d.list(root) {
 			o := readOrigin(e.path)
 			size := measure(e.path, cachedSize{final: !d.InUse(e.job), modified: e.modified, stripped: o.Stripped})
@@ -68,7 +68,7 @@ func (d *Dirs) Usage(ctx context.Context, urgent bool) map[string][]wire.Storage
 			}
 		}
 	}
-	if ctx.Err() == nil { // otherwise the walks were cut short
+	if ctx.Err() == nil { // do not cache sizes from canceled measurements
 		d.sizes = sizes
 	}
 	return all
