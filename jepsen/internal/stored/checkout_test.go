@@ -11,16 +11,18 @@ import (
 	"rcd/fsm/command"
 )
 
-// checkoutProject is a repository in ann's home, with the records that rc keeps on her machine from
-// feature level 9 on. Each volume exercises different records:
+// checkoutProject is a repository in the home directory of the test user ann. It covers the records
+// that rc keeps on the user's machine from feature level 9 on. Each of its four volumes exercises
+// different records:
 //
-//   - data is read-only, and its copy on the host spare has missed a sync.
-//   - notes is read-only, and ann has turned off the warning about its local changes.
-//   - out is an output volume that has moved from spare to box. It contains outputFiles.
-//   - logs is a shared entry for the directory sharedVolume, which ann has confirmed.
+//   - "data" is read-only, and its copy on the host "spare" has missed a sync.
+//   - "notes" is read-only, and ann has turned off the warning about its local changes.
+//   - "out" is an output volume that has moved from "spare" to "box". It contains outputFiles.
+//   - "logs" was added with --shared for the directory sharedVolume, which ann has confirmed.
 const checkoutProject = mirrorProject("checkout")
 
-// sharedVolume is in the home of the jobs' account.
+// sharedVolume is the host directory of the volume "logs", relative to the home directory of the
+// account that runs jobs.
 const sharedVolume = "nfs-logs"
 
 // checkout describes checkoutProject.
@@ -30,7 +32,8 @@ type checkout struct {
 	Times map[string]time.Time `json:"times"` // local and host file times, which the archive omits
 }
 
-// outputFiles are named after what happens to them, before or after the upgrade.
+// outputFiles lists files in the volume "out". Each name says what the test does to that file,
+// before or after the upgrade.
 const outputFiles = "updated edited conflict removed deleted named cleared original"
 
 // outputScript writes outputFiles and two more files. out/backup is large enough to be moved to the
@@ -42,9 +45,10 @@ for name in ` + outputFiles + `; do echo first > out/$name; done
 echo started > logs/run
 `
 
-// leaveCheckout adds checkoutProject. The host "spare" must accept jobs.
+// leaveCheckout adds checkoutProject to the data that will be archived. The host "spare" must be
+// accepting jobs.
 func (w *writer) leaveCheckout() {
-	if !w.supports(command.LevelAuditedActions) { // the same release added the records
+	if !w.supports(command.LevelAuditedActions) { // these records shipped with that level
 		return
 	}
 	p := checkoutProject
@@ -84,7 +88,8 @@ func (w *writer) leaveCheckout() {
 	w.Checkout = c
 }
 
-// missSync syncs data while the host spare is down. rc waits for that host for about five minutes.
+// missSync syncs the volume "data" while the host "spare" is down, so that the copy there becomes
+// outdated. It takes about five minutes, because rc waits for that host.
 func (w *writer) missSync() {
 	w.stop("spare", syscall.SIGTERM)
 	w.write(checkoutProject.path("data/added"), "first\n")
@@ -96,7 +101,8 @@ func (w *writer) missSync() {
 	w.waitJob(w.submit("run", "-d", "spare:gpu0", "--", "sh", "-c", ":"), "succeeded")
 }
 
-// useFetchRecords requires that the stored records decide what an automatic fetch does with each file.
+// useFetchRecords checks that an automatic fetch uses the old version's fetch records to decide
+// whether to update, keep or delete each local file.
 func (o *opened) useFetchRecords() {
 	if o.oldLevel() < command.LevelAuditedActions {
 		return
@@ -117,7 +123,7 @@ func (o *opened) useFetchRecords() {
 
 	_, warnings := o.outputOf(o.commandIn(p, o.bin.RC, "run", "--detach", "--no-mirror", "-d", "box:gpu0", "--", "true"))
 	fetch := o.commandIn(p, o.bin.RC, "wait", "--fetch", c.Job)
-	fetch.Dir = o.dir // only the job's origin leads to the project
+	fetch.Dir = o.dir // outside the project, so rc must find it from the job's origin record
 	_, messages := o.outputOf(fetch)
 
 	want := map[string]string{
@@ -149,8 +155,8 @@ func (o *opened) useFetchRecords() {
 	}
 }
 
-// useVolumeState requires that new jobs get the checkout's volumes at their last locations, and that
-// the stored manifests decide what counts as a change.
+// useVolumeState checks that new jobs mount the checkout's volumes from their last recorded
+// locations, and that rc uses the old version's manifests to detect local changes.
 func (o *opened) useVolumeState() {
 	p, c := checkoutProject, o.old.Checkout
 	if c == nil {
@@ -183,8 +189,9 @@ func (o *opened) useVolumeState() {
 	}
 	o.waitJob(id, "succeeded")
 
-	// Only the host's manifest distinguishes uploaded files from other files. The sync requires
-	// --force, because the project's path has changed.
+	// The sync must delete notes/obsolete, which rc uploaded, but keep notes/foreign. Only the
+	// manifest on the host can tell the two apart. The sync requires --force, because the project's
+	// path has changed.
 	o.write(c.Dirs.onHost("notes/foreign"), "not from rc\n")
 	must(o.t, os.Remove(o.path(p.path("notes/obsolete"))))
 	o.inProject(p, o.bin.RC, "volume", "sync", "notes", "--force", "--yes")
@@ -194,7 +201,8 @@ func (o *opened) useVolumeState() {
 	o.renameCheckout()
 }
 
-// renameCheckout requires that the stored records, once read, survive a rename and a cleared cache.
+// renameCheckout checks that, once the current rc has read the old version's records, they survive
+// renaming the checkout and clearing the cache.
 func (o *opened) renameCheckout() {
 	p, c := checkoutProject, o.old.Checkout
 	renamed := p + "-renamed"

@@ -10,15 +10,22 @@
 // Never regenerate an archive to make a test pass: users cannot regenerate their data. The secrets
 // in the archives belong to no real cluster.
 //
-// The archive of e8ce90ec is only for the test that rcd recognises its format; -stored.first writes it.
-// first_format_test.go also tests scripts/migrate, with the real programs of that commit.
+// The archive for commit e8ce90ec is used only to test that rcd recognizes that commit's data
+// format. The flag -stored.first writes it. first_format_test.go also tests scripts/migrate, with
+// the real programs of that commit.
 //
-// Start with stored_test.go. write_test.go defines what the data contains, unfinished_test.go the jobs
-// that need feature level 3, pipeline_test.go the jobs and services that need level 4, team_test.go
-// the groups, hard limits, served results and journal of level 5, and project_test.go the environments
-// and records of fetches of level 6. For level 7, sign_in_test.go adds issuers, people and their saved
-// logins, and mirror_test.go a project's .rc directory. For level 8, volume_test.go adds volumes and
-// their records, and mirror_test.go the second format of .rc/mirror. For level 9, checkout_test.go
-// adds the volume records and fetch records on the user's machine. relocate_test.go adapts all
-// records to the path at which a test has unpacked them.
+// Start with stored_test.go. write_test.go defines the basic contents of an archive, and other
+// files add the data for later feature levels:
+//
+//   - Level 3: jobs that require this level (unfinished_test.go).
+//   - Level 4: jobs and services that require this level (pipeline_test.go).
+//   - Level 5: groups, hard limits, served results and the journal (team_test.go).
+//   - Level 6: environments and fetch records (project_test.go).
+//   - Level 7: issuers, people and their saved logins (sign_in_test.go), and a project's .rc
+//     directory (mirror_test.go).
+//   - Level 8: volumes and their records (volume_test.go), and the second format of .rc/mirror
+//     (mirror_test.go).
+//   - Level 9: the volume records and fetch records on the user's machine (checkout_test.go).
+//
+// relocate_test.go adapts all records to the path at which a test has unpacked them.
 package stored

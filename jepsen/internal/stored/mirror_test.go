@@ -16,18 +16,19 @@ import (
 	"rcd/wire"
 )
 
-// mirrorProject is the name of a Git repository in ann's home that uses --mirror, which exists from
-// feature level 7 on.
+// mirrorProject is the name of a Git repository that uses --mirror, in the home directory of the
+// test user ann. --mirror exists from feature level 7 on.
 type mirrorProject string
 
 func (p mirrorProject) path(name string) string { return filepath.Join(loginDir, string(p), name) }
 
-// mirrored is a project with fetched outputs. Git ignores out/ and private/, and only the record in
-// .rc/ says that a job wrote out/.
+// mirrored is a project with fetched outputs. Git ignores both out/ and private/, so rc needs the
+// record in .rc/ to know that out/ contains job outputs.
 type mirrored struct {
 	Name mirrorProject `json:"name"`
-	// Format is that of the record. It is set from feature level 8 on, where the record also says
-	// that model.py was edited after the outputs were built.
+	// Format is the format of .rc/mirror: smallFormat or largeFormat. It is set from feature level
+	// 8 on. In those archives, .rc/mirror also records that model.py was edited after the outputs
+	// were built.
 	Format int `json:"format,omitempty"`
 }
 
@@ -57,7 +58,8 @@ func (s *site) commandIn(p mirrorProject, program string, args ...string) *exec.
 	return cmd
 }
 
-// inProject runs such a command, which must succeed, and returns its stdout.
+// inProject runs program as ann in the project's directory, and returns its stdout. It fails the
+// test if the program fails.
 func (s *site) inProject(p mirrorProject, program string, args ...string) string {
 	s.t.Helper()
 	out, _ := s.outputOf(s.commandIn(p, program, args...))
@@ -106,9 +108,9 @@ func (w *writer) leaveMirror(name string, format int) {
 	w.Mirrors = append(w.Mirrors, m)
 }
 
-// submitEdit submits a changed model.py. For largeFormat, it adds enough files to make rc write the
-// record in that format. It then deletes those files on both machines, because unpacking them would
-// slow down every test.
+// submitEdit edits model.py and submits a job. For largeFormat, it first adds enough files to make
+// rc write .rc/mirror in that format. Afterward, it deletes those files from the project and the
+// host, because unpacking them from the archive would slow down every test.
 func (w *writer) submitEdit(m mirrored) {
 	p := m.Name
 	w.write(p.path("model.py"), "layers = 2\n")
@@ -163,8 +165,9 @@ func (o *opened) useMirrors() {
 	}
 }
 
-// backdateEdit makes model.py look older than train.sh. A job then sees model.py as the newer file
-// only if rc has read the record's list of sent files. That list is where the two formats differ.
+// backdateEdit makes the edited model.py look older than train.sh. A job then sees model.py as the
+// newer file only if rc has read the list of uploaded files in .rc/mirror, which records the edit.
+// That list is the part in which smallFormat and largeFormat differ.
 func (o *opened) backdateEdit(p mirrorProject) {
 	for name, year := range map[string]int{"model.py": 2001, "train.sh": 2002} {
 		modified := time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC)

@@ -12,16 +12,17 @@ import (
 	"time"
 )
 
-// Only root could unpack an archive at storedDir, so this file adapts the records to the test's
-// directory. It repeats how the releases name and encode them, and shares no code with rc. The
-// result is what the old programs would have written there.
+// The archived records refer to paths under storedDir, where only root could unpack an archive.
+// This file rewrites them into what the old programs would have written in the test's directory. It
+// reimplements how released versions name and encode the records, and shares no code with rc.
 
 var (
 	cacheDir       = filepath.Join(loginDir, ".cache", "rc")
 	volumeStateDir = filepath.Join(loginDir, ".local", "state", "rc", "volumes")
 )
 
-// recordName returns the file name that the releases derive from a key.
+// recordName returns the name of the file in which released versions of rc store the record for a
+// key.
 func recordName(key ...string) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(key, "\x00"))))
 }
@@ -47,7 +48,8 @@ func (o *opened) relocate() {
 	}
 }
 
-// paths returns the stored and the present absolute path of a name in the archive.
+// paths returns two absolute paths for a name in the archive: where the old programs wrote it, and
+// where this test has unpacked it.
 func (o *opened) paths(name string) (old, current string) {
 	dir, err := filepath.EvalSymlinks(o.dir)
 	must(o.t, err)
@@ -61,7 +63,8 @@ func (o *opened) relocateHostRecords(dirs mounts) {
 	}
 }
 
-// relocateProject adapts the fetch records of a project's directories, and the origins of its jobs.
+// relocateProject rewrites the paths in a project's fetch records, and in the records of where its
+// jobs were submitted from.
 func (o *opened) relocateProject(root string) {
 	moved := 0
 	for _, f := range readFiles(o.t, o.dir, root) {
@@ -92,7 +95,8 @@ func (o *opened) relocateProject(root string) {
 	}
 }
 
-// volumeInode matches how a fetch record identifies the directory of a volume.
+// volumeInode matches the JSON fields with which a fetch record identifies a volume's directory:
+// its path, host and inode number.
 var volumeInode = regexp.MustCompile(`("dir":"([^"]+)","host":"[^"]+","inode":)\d+`)
 
 func (o *opened) withPresentInodes(records string) string {
@@ -104,7 +108,8 @@ func (o *opened) withPresentInodes(records string) string {
 	})
 }
 
-// relocateVolumeState adapts the records of all checkouts, and the choice to ignore the changes in notes.
+// relocateVolumeState rewrites the paths in every checkout's volume record. It also renames the
+// marker file that turns off the warning about local changes in the volume "notes".
 func (o *opened) relocateVolumeState(c *checkout) {
 	machines, err := fs.Glob(os.DirFS(o.dir), filepath.Join(volumeStateDir, "*", "machine"))
 	if err != nil || len(machines) != 1 {

@@ -20,9 +20,11 @@ const (
 )
 
 const (
-	allJobs    = "/v1/jobs?limit=200"  // the highest limit
-	fewerJobs  = "/v1/jobs?limit=100"  // replaces allJobs in archives below feature level 8
-	wholeQueue = "/v1/queue?limit=200" // a restore changes which jobs are on a shorter page
+	allJobs   = "/v1/jobs?limit=200" // the largest page that the API allows
+	fewerJobs = "/v1/jobs?limit=100" // replaces allJobs in archives below feature level 8
+	// wholeQueue requests the queue as a single page. A shorter page would list different jobs
+	// after a restore.
+	wholeQueue = "/v1/queue?limit=200"
 	batchPath  = "/v1/jobs:batch"
 )
 
@@ -231,8 +233,8 @@ func isRewording(text string, old any) bool {
 // showed it further right.
 var leadingAuthor = regexp.MustCompile(`^by=(?:"[^"]*"|\S+)`)
 
-// resultsSubject matches the job name that old programs printed before a history step about the
-// job's results. The current rc why omits that name.
+// resultsSubject matches the job name that old versions of rc why printed before each history entry
+// about the job's results. The current version omits that name.
 var resultsSubject = regexp.MustCompile(`(^|; )(?:\S+'s job j-\d+|j-\d+ of \S+): ([^;]*\bresults\b)`)
 
 func reword(text string, phrases []rewording) string {

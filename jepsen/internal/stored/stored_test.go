@@ -77,13 +77,15 @@ func testArchives(t *testing.T, commits []string) {
 	}
 }
 
-// currentPrograms returns rc and rcd for a machine without these files:
+// currentPrograms builds rc and rcd, and patches rcd so that it cannot find these files:
 //
-//   - /etc/machine-id. A cluster refuses a known host from another machine, and without that file an
-//     agent uses the ID in its data directory.
-//   - /etc/passwd. Volumes are in the home of the jobs' account, which is then $HOME.
+//   - /etc/machine-id. A cluster rejects a known host that connects from another machine. Without
+//     this file, the agent uses the machine ID in its archived data directory.
+//   - /etc/passwd. Volumes are stored in the home directory of the account that runs jobs. Without
+//     this file, the agent takes that directory from $HOME.
 //
-// Only root could hide the files on every system, so their paths are changed in a copy of the program.
+// Hiding the real files would require root on some systems, so the patch changes their paths in a
+// copy of the binary instead.
 func currentPrograms(t *testing.T) e2e.Binaries {
 	bin, err := e2e.Build(t.TempDir())
 	must(t, err)

@@ -11,15 +11,17 @@ import (
 	"rcd/wire"
 )
 
-// Directories in the home of the jobs' account, which is the site's directory.
+// These directories are in the home directory of the account that runs jobs. In these tests, that
+// is the site's directory.
 const (
 	managedVolumes = "rc-volumes"
 	volumeRecords  = ".rc-volumes"
 	existingVolume = "nfs-plots"
 )
 
-// volumeProject is a repository in ann's home. rc volume add has created its read-only volume data
-// and its output volume out, and has added existingVolume as the output volume plots.
+// volumeProject is a repository in ann's home directory, with three volumes. rc volume add has
+// created the read-only volume "data" and the output volume "out". The output volume "plots" uses
+// the existing directory existingVolume.
 const volumeProject = mirrorProject("volumes")
 
 // volumes describes the volumes of volumeProject, which exist from feature level 8 on.
@@ -27,7 +29,7 @@ type volumes struct {
 	List    string `json:"list"` // output of rc volume list
 	Dirs    mounts `json:"dirs"`
 	Trained string `json:"trained"` // a job that wrote to both output volumes, and was fetched
-	Queued  string `json:"queued"`  // a queued job that is in the snapshot
+	Queued  string `json:"queued"`  // a queued job that is in the Raft snapshot
 	Member  string `json:"member"`  // a member of a queued array that is only in the Raft log
 }
 
@@ -40,7 +42,7 @@ func (m mounts) onHost(name string) string {
 	return filepath.Join(m[mountPoint], rest)
 }
 
-// mountsOf waits until a job of ann has succeeded, and returns its volumes.
+// mountsOf waits until one of ann's jobs has succeeded, and returns its volumes.
 func (s *site) mountsOf(id string) mounts {
 	m := mounts{}
 	for _, v := range s.waitForVolumes(id) {
@@ -49,14 +51,16 @@ func (s *site) mountsOf(id string) mounts {
 	return m
 }
 
-// waitForVolumes uses ann's token, because only the owner sees a job's volumes.
+// waitForVolumes waits until a job has succeeded, and returns its volumes. It uses ann's token,
+// because only a job's owner can see them.
 func (s *site) waitForVolumes(id string) model.Volumes {
 	defer func(admin string) { s.token = admin }(s.token)
 	s.token = s.annsToken()
 	return s.waitJob(id, "succeeded").Volumes
 }
 
-// volumeScript fails unless data is read-only, and resumes from the step in out.
+// volumeScript fails unless data/ is read-only. It increments the counter in out/step, as a
+// training run resumes from a checkpoint.
 const volumeScript = `set -e
 if (echo changed > data/input) 2>/dev/null; then exit 9; fi
 read input < data/input
@@ -69,12 +73,14 @@ echo "$input $n" > plots/loss
 
 const readDataScript = `read input < data/input; echo $input`
 
-// submitWithVolumes omits --mirror, for the reason given at leaveMirror.
+// submitWithVolumes submits a job from volumeProject, and returns its ID. It passes --no-mirror,
+// because a queued job with --mirror would later create its mount point under storedDir, outside
+// the test's directory.
 func (w *writer) submitWithVolumes(args ...string) string {
 	return strings.TrimSpace(w.inProject(volumeProject, w.bin.RC, slices.Concat([]string{"run", "--detach", "--no-mirror"}, args)...))
 }
 
-// leaveVolumes adds volumeProject.
+// leaveVolumes adds volumeProject to the data that will be archived.
 func (w *writer) leaveVolumes() {
 	if !w.supports(command.LevelVolumes) {
 		return
@@ -101,7 +107,8 @@ func (w *writer) leaveVolumes() {
 	w.Volumes = v
 }
 
-// leaveVolumeArray queues an array, whose member has its own subdirectory of each output volume.
+// leaveVolumeArray queues an array with one member, which uses its own subdirectory of each output
+// volume.
 func (w *writer) leaveVolumeArray() {
 	if w.Volumes == nil {
 		return
@@ -111,8 +118,9 @@ func (w *writer) leaveVolumeArray() {
 	w.Volumes.Member = jobs[slices.IndexFunc(jobs, func(j wire.Job) bool { return j.Array == array })].ID
 }
 
-// useVolumes requires that rc finds the volumes in .rc.yaml, and that the stored records still decide
-// which files it may download, replace and delete. None of this needs a mount.
+// useVolumes checks that rc finds the volumes in .rc.yaml, and that it uses the old version's
+// records to decide which files it may download, replace and delete. These checks work without
+// mounting a volume.
 func (o *opened) useVolumes() {
 	if o.oldLevel() < command.LevelVolumes {
 		return
@@ -121,7 +129,7 @@ func (o *opened) useVolumes() {
 	if v == nil || len(v.Dirs) != 3 {
 		o.t.Fatalf("the archive has the volumes %+v, want 3", v)
 	}
-	// The queued array may have added a file.
+	// Ignore the file counts and sizes, because the queued array may have added a file.
 	compare(o.t, "rc volume list", strings.ReplaceAll(v.List, storedDir+"/", o.dir+"/"), o.inProject(p, o.bin.RC, "volume", "list", "-o", "json"), "files", "bytes")
 
 	o.write(p.path("out/edited"), "mine\n")
@@ -141,8 +149,8 @@ func (o *opened) useVolumes() {
 	o.expectFile(v.Dirs.onHost("plots/earlier"), "not from rc\n")
 }
 
-// runWithVolumes requires that queued and new jobs mount the stored volumes. It can skip the test,
-// so it must be the last step.
+// runWithVolumes checks that queued and new jobs mount the archived volumes. It skips the test if
+// mounting is not permitted, so it must be the last step.
 func (o *opened) runWithVolumes() {
 	p, v := volumeProject, o.old.Volumes
 	if v == nil {
