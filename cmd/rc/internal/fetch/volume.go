@@ -25,9 +25,12 @@ import (
 	"rcd/model"
 )
 
-// This file updates the local copies of output volumes. Each volume is a separate transfer that
-// decides file by file, like --fetch without --mirror. It never touches the project's mirror.Record and
-// sends no receipt.
+// This file updates the local copies of output volumes. Each volume is a separate transfer, which
+// handles conflicts file by file, like --fetch without --mirror. A volume's transfer never touches
+// the project's mirror.Record, and does not notify the host of the download (see sendReceipts).
+//
+// In the volume_*.go files, a path is "named" or "fetched by name" if the user passed it to rc
+// fetch. Other files are downloaded automatically only if they are small.
 
 const (
 	// volumeMark replaces the job ID in the stage's name and in names such as loss.volume.png. Jobs
@@ -80,15 +83,16 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 	}
 	defer func() { _ = root.Close() }()
 	found := map[string]bool{}
-	var trash, displaced string // all volumes use the same bins
+	var trash, displaced string // all volumes share these directories; see makeBin
 	for _, v := range f.job.Volumes {
 		scope, err := s.scopeOf(ctx, v, ranks, f.locateVolume)
 		failed = cmp.Or(failed, err)
 		if err != nil || len(scope.requests) == 0 {
 			continue
 		}
-		// Do not fetch automatically from a directory that the checkout no longer uses as this
-		// volume, because its files would replace newer local ones.
+		// The checkout may have switched this volume to another directory since the job ran. Do not
+		// fetch automatically from the old directory, because its files would replace newer local
+		// ones.
 		hasMoved, err := f.cluster.VolumeMoved(ctx, f.job, scope.Volume)
 		if err != nil {
 			failed = cmp.Or(failed, fmt.Errorf("volume %q is not fetched: %w", v.Path, err))
@@ -139,7 +143,7 @@ type volumeTransfer struct {
 	namedWeights map[string]bool
 	neighbors    map[string]bool // the files that are fetched along with those weights
 
-	omitted        []*result // changed files that only a fetch by name downloads
+	omitted        []*result // changed files that were skipped because the user did not name them
 	unverified     []string  // backups that were fetched while the job could still write them
 	incompleteDirs []string  // checkpoints that stay unchanged, because some files did not arrive
 }
@@ -193,9 +197,10 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	err := t.update(ctx, v.Files)
 	if err == nil && t.report.Missing+v.Unread > 0 {
 		t.report.Warnings = append(t.report.Warnings, t.notes...)
-		// Missing files are an error only if the user requested specific paths, because another job
-		// may be rotating its checkpoints. Unreadable entries in a widened listing are not an error
-		// either, because that listing includes files that the user did not request.
+		// Another job may be deleting its old checkpoints, so missing files are an error only if
+		// the user requested specific paths. Unreadable entries are not an error if open has
+		// widened the listing to whole directories, which include files that the user did not
+		// request.
 		if len(t.volume.named) > 0 && (t.report.Missing > 0 || !widened) {
 			err = &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: fmt.Sprintf("some files in volume %q could not be fetched", v.Path)}
 		}
@@ -203,8 +208,8 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	return cmp.Or(err, v.Err)
 }
 
-// open lists the requested paths. widened reports whether it also lists the directories of named
-// weights, in order to find the files beside them.
+// open lists the requested paths in the volume. If the user has named a weights file, open also
+// lists that file's directory to find the rest of the checkpoint, and sets widened.
 func (t *volumeTransfer) open(ctx context.Context) (v *files.Volume, widened bool) {
 	o := client.CopyOptions{Submitter: t.Submitter, Options: filecopy.Options{Note: t.note}}
 	dirs := map[string]bool{}
@@ -255,7 +260,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	listed = t.addNeighbors(listed)
 	t.selectChanged(listed)
 	leftovers := t.findLeftovers(listed)
-	t.ledger.save() // another fetch must know which files are now backups
+	t.ledger.save() // show concurrent fetches which files are protected; see isBackup
 	err := t.deliver(ctx, leftovers.candidates)
 	if err == nil {
 		t.noteKept(leftovers.gone)
@@ -271,7 +276,8 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	return err
 }
 
-// deliver downloads t.results, and applies them and the volume's deletions.
+// deliver downloads t.results and moves them into place. It also removes the obsolete local files
+// among leftovers.
 func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Leftover) error {
 	if len(t.results)+len(leftovers) == 0 {
 		return nil
@@ -310,7 +316,7 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 	if err := t.install(t.planAroundOwnWeights()); err != nil {
 		t.failed = t.cannotWrite(t.to.absolute(t.volume.Path), err)
 	}
-	t.ledger.save() // the next holder of the lock must see the new checkpoints
+	t.ledger.save() // before unlocking, so that the next fetch sees the new checkpoints
 	for _, name := range t.replaced {
 		t.pruneTrash(name)
 	}

@@ -15,8 +15,9 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// A volume keeps no history, so a downloaded checkpoint is a backup: it may be all that is left
-// after a later job has diverged or crashed. This file identifies backups, and reports on them.
+// A volume keeps no history, so rc treats a downloaded checkpoint as a backup: it may be the only
+// good version left after a later job has diverged or crashed. This file identifies backups, and
+// tells the user when they are outdated or replaced.
 
 // isBackup reports whether the local copy of a volume's file is a backup, which is replaced only
 // when the user fetches it by name. Large files are backups, and so are small weights that the user
@@ -38,7 +39,8 @@ func (t *volumeTransfer) hasBackup(r *result) bool {
 	return err == nil && transferred && t.isBackup(r.earlier, info.Size())
 }
 
-// wasNamed reports whether an earlier fetch has downloaded the local copy of r by name.
+// wasNamed reports whether the user requested local, the local copy of r, by name in an earlier
+// fetch.
 func (t *transfer) wasNamed(r *result, local string) bool {
 	return local != "" && !r.newlyNamed && t.ledger.get(t.to.absolute(local)).Source.Named
 }
@@ -49,8 +51,9 @@ func (t *transfer) isPrecious(r *result, local string) bool {
 	return t.fromVolume && (t.wasNamed(r, local) || t.input.Local[local].Backup)
 }
 
-// trashBackup moves a file to the trash if a step is about to replace it and isPrecious is true.
-// Checkpoint files are not handled here, because install has already moved them away.
+// trashBackup moves the local file that step is about to overwrite to the trash, if that file must
+// be preserved (see isPrecious). Checkpoint files are not handled here, because install has already
+// moved them away.
 func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	losesNothing := r.appended || step.Replaces == fetchplan.New || step.Replaces == fetchplan.Identical
 	if losesNothing || !t.isPrecious(r, step.To) || !t.to.exists(step.To) {
@@ -63,7 +66,8 @@ func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	return nil
 }
 
-// noteBackups reports the files that were replaced, and those that only a fetch by name downloads.
+// noteBackups tells the user which local files this fetch has replaced and moved to the trash, and
+// which changed files it has skipped because they must be requested by name.
 func (t *volumeTransfer) noteBackups() {
 	slices.SortFunc(t.omitted, func(a, b *result) int { return strings.Compare(a.name, b.name) })
 	slices.Sort(t.replaced)
@@ -74,8 +78,9 @@ func (t *volumeTransfer) noteBackups() {
 			summary.Large++
 			summary.LargeBytes += r.Bytes
 		}
-		// Report new weights in a directory that was fetched by name as an outdated checkpoint, not
-		// as a separate download. They may be shards, which are useless alone.
+		// If new weights appear in a directory that the user has fetched by name, report that
+		// directory's checkpoint as outdated instead of suggesting a download of the weights alone.
+		// They may be shards, which are useless without the rest.
 		joinsUnit := t.isHeld(r.name) && t.saved.units[t.holder(path.Dir(r.name))]
 		if r.earlier != "" || r.Bytes <= smallFile || joinsUnit {
 			summary.Outdated = append(summary.Outdated, r.name)
@@ -102,8 +107,9 @@ func (t *volumeTransfer) markMentioned(r *result) (isNew bool) {
 	return isNew
 }
 
-// remoteNote returns the line about large files without a local copy. It names the newest one,
-// but avoids optimizer state, which is saved after its model and is useless alone.
+// remoteNote returns the message about large files that exist only in the volume. The message
+// suggests downloading the newest one. It skips optimizer state if possible, because that is saved
+// after its model and is useless alone.
 func (t *volumeTransfer) remoteNote(remote []*result) string {
 	examples := slices.DeleteFunc(slices.Clone(remote), func(r *result) bool { return strings.Contains(path.Base(r.name), "optim") })
 	if len(examples) == 0 {
@@ -119,7 +125,8 @@ func (t *volumeTransfer) remoteNote(remote []*result) string {
 		what, newest.Host, andMore(t.report.shown(newest.name), len(remote)), t.id, t.pathWord(newest.name))
 }
 
-// backupNotes returns a line for each kind of change or difference.
+// backupNotes returns the messages about local backups and checkpoints: one line for those that
+// were replaced, one for those that are outdated, and so on.
 func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 	some := func(names []string) string { return andMore(t.report.shown(names[0]), len(names)) }
 	if len(t.replaced) > 0 {
@@ -164,8 +171,8 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 	return lines
 }
 
-// namedLiveFiles returns the files that this fetch names directly and that later fetches update
-// automatically; see source.Live.
+// namedLiveFiles returns the checkpoint files that the user has named in this fetch and that later
+// fetches update independently of their checkpoint; see source.Live.
 func (t *volumeTransfer) namedLiveFiles() (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(t.volume.named)) {
 		if t.ledger.get(t.to.absolute(name)).Source.Live {
@@ -175,8 +182,8 @@ func (t *volumeTransfer) namedLiveFiles() (names []string) {
 	return names
 }
 
-// updateCommand returns the command that updates local files together with their checkpoints. If
-// there are many checkpoints, it covers the first few.
+// updateCommand returns an rc fetch command that updates the given local files together with their
+// checkpoints. If there are many checkpoints, the command covers only the first few.
 func (t *volumeTransfer) updateCommand(names []string) string {
 	var paths []string
 	for _, name := range names {

@@ -105,7 +105,7 @@ func TestWeightsFromAJobsLastSecondAreNotReportedAsUnverified(t *testing.T) {
 	f := v.listed["out/best.pt"]
 	f.Modified = f.Modified.Add(700 * time.Millisecond)
 	v.listed[f.Path] = f
-	v.clock-- // the job finishes in that second
+	v.clock-- // the job finishes in the same second in which it wrote best.pt
 	v.fetch("out/best.pt")
 	if notes := v.fetch().Notes(); notes != nil {
 		t.Errorf("got %q, want no notes", notes)
@@ -128,7 +128,8 @@ func TestAnOutdatedCheckpointIsNamedByALocalFile(t *testing.T) {
 	v.wantNote(v.fetch(), "your copy of out/last.ckpt")
 }
 
-// The restored config.json equals the one that rc downloaded, so only the weights show the restore.
+// The user restores a checkpoint from elsewhere into out/. Its config.json equals the one that rc
+// downloaded, so only the weights reveal that the directory contains the user's own checkpoint.
 func TestRestoredWeightsThatWereNeverDownloadedHereProtectTheirDirectory(t *testing.T) {
 	v := newOutputVolume(t)
 	v.set("1", "out/config.json")

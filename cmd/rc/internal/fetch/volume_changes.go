@@ -47,8 +47,9 @@ func (c outputDir) absolute(name string) string {
 	return filepath.Join(c.dir, filepath.FromSlash(name))
 }
 
-// CheckOutputs returns the unreported changes in dir, the absolute local directory of an output volume
-// with the given model.Volume.Dir. It returns when ctx ends, with what it has found by then.
+// CheckOutputs returns the local changes in an output volume that the user has not been told about
+// yet. dir is the absolute path of the volume's local directory, and volume is its
+// model.Volume.Dir. If ctx ends first, CheckOutputs returns the changes that it has found so far.
 func CheckOutputs(ctx context.Context, project, dir, volume string) localchanges.Outputs {
 	warning, err := UndoInterruptedFetch(ctx, project)
 	if err != nil {
@@ -63,8 +64,8 @@ func CheckOutputs(ctx context.Context, project, dir, volume string) localchanges
 	if wasDeleted && !c.ledger.wasClearedAfter(volume, ".", last.At) {
 		found.DeletedFiles, found.DeletedBytes = last.Volume.Files, last.Volume.Bytes
 	}
-	// A volume that was added with --dir may be this very directory. In that case rc has never
-	// fetched into it, and jobs already see the changes.
+	// If the volume was added with --dir and rc has never fetched into dir, then dir may be the
+	// volume itself. Jobs would already see its changes, so do not report them.
 	mayBeTheVolume := !volumedir.IsManaged(volume) && !wasFetched
 	if info, err := os.Lstat(c.dir); err == nil && info.IsDir() && !mayBeTheVolume {
 		// Give the search its own ledger, because the search can outlive this call.
@@ -87,9 +88,9 @@ func CheckOutputs(ctx context.Context, project, dir, volume string) localchanges
 // reportedKey returns the ledger key for the last reported change of an absolute path.
 func reportedKey(local string) string { return "reported " + local }
 
-// report returns a ledger record that identifies a change, so that it is reported only once. The
-// hash includes the last transfer, because restoring the same file after another download is a new
-// change.
+// report returns a ledger record with a hash that identifies a local change, so that the user is
+// warned about the change only once. The hash also covers the file's last transfer, so that
+// restoring the same file again after another download counts as a new change.
 func (c outputDir) report(e worktree.Entry) record {
 	last := c.ledger.get(c.absolute(e.Path))
 	change := fmt.Sprintln(c.volume, e.Size, e.Modified, e.Changed, e.Target, last.Stamps, last.Uploaded.Version)
@@ -110,7 +111,8 @@ func (c outputDir) isUnreportedChange(e worktree.Entry) bool {
 	return isWeights || !c.hasTransferredContents(e, last)
 }
 
-// hasLocalVersion reports whether the last transfer left a local file with this size and time.
+// hasLocalVersion reports whether the local file had this size and modification time right after it
+// was last downloaded or uploaded.
 func (r record) hasLocalVersion(size, modified int64) bool {
 	version := fmt.Sprint(size, modified)
 	if r.Uploaded != (upload{}) {
@@ -120,9 +122,10 @@ func (r record) hasLocalVersion(size, modified int64) bool {
 	return len(stamps) > 3 && stamps[0]+" "+stamps[3] == version
 }
 
-// wasRestored reports whether weights whose ctime is changed were put in place after their last
-// transfer, for example by cp -a or mv. That counts as a change even if they equal the last
-// download, because a job may have replaced the volume's version since.
+// wasRestored reports whether a weights file was put back after its last transfer, for example by
+// cp -a or mv, which preserve the modification time but not the ctime. changed is the file's
+// current ctime. A restored file counts as a local change even if it equals the last download,
+// because a job may have replaced the volume's version since.
 func (r record) wasRestored(changed int64) bool {
 	transferred := r.Source.Changed
 	if r.Uploaded != (upload{}) {
@@ -131,7 +134,8 @@ func (r record) wasRestored(changed int64) bool {
 	return transferred != 0 && transferred != changed
 }
 
-// changeTimeOfWeights returns the ctime of the file at an absolute path if it is weights, or else 0.
+// changeTimeOfWeights returns the ctime of the weights file at an absolute path, for wasRestored.
+// It returns 0 for other files, and after an error.
 func changeTimeOfWeights(local string) int64 {
 	dir, err := os.Open(filepath.Dir(local))
 	if err != nil {
@@ -145,10 +149,10 @@ func changeTimeOfWeights(local string) int64 {
 	return stamp.Changed
 }
 
-// forgetRemovedWeights drops the transfer record of each weights file that the user has removed
-// locally, if the volume now has a different version. The user may later move the file's directory
-// back. That does not change the file's ctime, so wasRestored would miss it, but a file without a
-// record counts as a local change.
+// forgetRemovedWeights drops the ledger record of each weights file that is missing locally and has
+// a different version in the volume. The user may have moved the file's directory away, and may
+// later move it back. That leaves the file's ctime unchanged, so wasRestored would not notice.
+// Without a record, the returning file counts as a local change.
 func (t *volumeTransfer) forgetRemovedWeights(listed []files.File) {
 	for _, f := range listed {
 		if f.Mode.IsDir() || !checkpoint.IsWeights(f.Path, f.Bytes) {
@@ -184,8 +188,8 @@ func (c outputDir) hasTransferredContents(e worktree.Entry, last record) bool {
 	return err == nil && contents == transferred
 }
 
-// isConflictCopy reports whether a fetch has saved a volume's file under this alternative name, such
-// as loss.volume.png.
+// isConflictCopy reports whether name is a file such as loss.volume.png, in which a fetch has saved
+// the volume's version because it conflicted with the local file.
 func (c outputDir) isConflictCopy(name string) bool {
 	if last := c.ledger.get(c.absolute(name)); last != (record{}) {
 		return last.Source.Name != ""
@@ -200,10 +204,12 @@ func (c outputDir) isConflictCopy(name string) bool {
 	return err == nil
 }
 
-// syncPaths returns at most maxSyncPaths arguments for rc volume sync that cover the changes. For a
-// file in a checkpoint, it returns the whole directory, because the volume's other files there may
-// come from another run. The volume's root contains too many unrelated files for that, so for
-// weights in the root it adds only companionsInRoot.
+// syncPaths returns at most maxSyncPaths arguments for rc volume sync that cover the changes.
+//
+// If a changed file is part of a checkpoint, the arguments include the checkpoint's whole
+// directory, because the rest of that checkpoint in the volume may come from another run. The
+// exception is the volume's root, which contains too many unrelated files. For weights in the root,
+// syncPaths adds only the files from companionsInRoot.
 func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 	isCheckpoint := map[string]bool{".": false}
 	for _, e := range changed {
@@ -233,8 +239,8 @@ func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 	return paths
 }
 
-// companionsInRoot returns the transferred files in the root that belong with the weights there, such
-// as config.json.
+// companionsInRoot returns the small files in the volume's root directory that belong with the
+// weights there, such as config.json. It includes only files that rc has transferred before.
 func (c outputDir) companionsInRoot() (names []string) {
 	// An error only makes the suggested command less complete.
 	entries, _ := os.ReadDir(c.dir)
@@ -267,7 +273,8 @@ func outermost(paths []string) []string {
 	})
 }
 
-// isCheckpoint reports whether a directory has weights, and another file that is not a report.
+// isCheckpoint reports whether a directory contains weights and at least one other file, not
+// counting logs, plots and metrics (see checkpoint.IsReport).
 func (c outputDir) isCheckpoint(dir string) bool {
 	// An error only makes the suggested command less complete.
 	entries, _ := os.ReadDir(c.absolute(dir))
@@ -293,10 +300,14 @@ func ConflictCopies(dir string, tree filecopy.VolumeTree) (names []string) {
 	return names
 }
 
-// PrepareSync notes the files that rc volume sync will upload from dir, the absolute local
-// directory of an output volume. paths are the arguments of the sync, relative to dir. Call commit
-// once the volume has all the files. Except for reports, they are then protected as if the user had
-// fetched those paths by name.
+// PrepareSync captures the current versions of the files in tree, which rc volume sync is about to
+// upload. dir is the absolute local directory of an output volume, and paths are the arguments of
+// the sync, relative to dir.
+//
+// Call commit once the volume has all the files. It records the upload, and marks the files as if
+// the user had passed paths to rc fetch. That keeps automatic fetches from replacing the local
+// checkpoint with a later job's version. Logs, plots and metrics (see checkpoint.IsReport) are not
+// marked as fetched by name.
 func PrepareSync(ctx context.Context, dir string, paths []string, tree filecopy.VolumeTree) (commit func()) {
 	c := openOutputDir(dir, "")
 	uploads := map[string]upload{}
@@ -333,8 +344,9 @@ func PrepareSync(ctx context.Context, dir string, paths []string, tree filecopy.
 	}
 }
 
-// contents is the size of a volume at the last complete fetch. It is recorded only if the local
-// directory had files afterward, so that a submission can notice when the user empties it.
+// contents is the number and total size of a volume's files at the last complete fetch. It lets a
+// submission warn a user who has emptied the local directory that jobs still see those files. It is
+// recorded only if the fetch left files in the local directory.
 type contents struct {
 	Dir   string `json:"dir"` // model.Volume.Dir
 	Files int    `json:"files"`
@@ -344,7 +356,8 @@ type contents struct {
 // contentsKey returns the ledger key for the absolute path of a mount point.
 func contentsKey(local string) string { return "contents " + local }
 
-// isEmptied reports whether a local directory is missing, or has only placeholders.
+// isEmptied reports whether a local directory is missing, or contains only placeholders such as
+// .gitkeep.
 func isEmptied(local string) bool {
 	// A directory with this many entries is assumed to contain more than placeholders.
 	const enough = 20

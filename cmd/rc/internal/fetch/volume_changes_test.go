@@ -11,7 +11,8 @@ import (
 	"rcd/cmd/rc/internal/localchanges"
 )
 
-// takeChanges returns what a submission reports.
+// takeChanges returns the local changes that a submission would warn about, and marks them as
+// reported.
 func (v *outputVolume) takeChanges() localchanges.Outputs {
 	v.t.Helper()
 	found := CheckOutputs(v.t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir)
@@ -56,7 +57,8 @@ func TestLocalChangesAreReportedOnce(t *testing.T) {
 	}
 }
 
-// The local config.json equals the last download, but a later run may have replaced the volume's.
+// The suggested sync must include config.json although the local file is unchanged, because a later
+// run may have replaced the config.json in the volume.
 func TestRestoredWeightsInTheRootAreSyncedWithTheirSmallFiles(t *testing.T) {
 	v := newOutputVolume(t)
 	v.set("1", "out/loss.csv", "out/config.json", "out/best.pt", "out/last.pt", "out/final/config.json")

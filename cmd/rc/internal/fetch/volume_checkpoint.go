@@ -14,10 +14,13 @@ import (
 	"rcd/cmd/rc/internal/files"
 )
 
-// This file determines which files belong to a downloaded checkpoint. Such files are called held:
-// only a fetch that names the checkpoint writes or deletes them. A unit is a directory that the
-// user has fetched by name, which is held and replaced as a whole. The code in this file changes
-// nothing on disk.
+// This file determines which files belong to a downloaded checkpoint. It changes nothing on disk,
+// and uses two terms:
+//
+//   - A file is "held" if it belongs to a downloaded checkpoint. A fetch writes or deletes a held
+//     file only if the user names that checkpoint.
+//   - A "unit" is a directory that the user has fetched by name, as in rc fetch JOB out/final. A
+//     unit that contains weights counts as one checkpoint, including its subdirectories.
 
 // listing is an index of a volume's listed files.
 type listing struct {
@@ -37,7 +40,9 @@ func indexOf(listed []files.File) listing {
 	return l
 }
 
-// localCopy is a local file that rc has downloaded or uploaded, and that is not a report.
+// localCopy is a local file that may be part of a checkpoint: a file that rc has downloaded or
+// uploaded, or the user's own weights (see addDownload). It is never a log, a plot or a metrics
+// file.
 type localCopy struct {
 	record
 	path string
@@ -65,12 +70,12 @@ func (c localCopy) isPart() bool {
 	return c.Source.Part || checkpoint.ShardSet(c.name) != ""
 }
 
-// downloads describes the local copies in the listed parts of a volume.
+// downloads describes the local files in the directories that this fetch has listed in the volume.
 type downloads struct {
 	weights  map[string][]localCopy // the downloaded weights, by directory
 	units    map[string]bool        // the named directories that contain downloaded weights
 	orphaned map[string]bool        // the units for which the volume has no weights
-	unlisted []localCopy            // the copies of files that the listing lacks
+	unlisted []localCopy            // the local files that are missing from the volume's listing
 }
 
 // findDownloads sets t.saved from the local directory and the ledger.
@@ -99,8 +104,8 @@ func (t *volumeTransfer) findDownloads() {
 	t.saved.orphaned = t.findOrphanedUnits(slices.Collect(maps.Keys(parts)))
 }
 
-// findOrphanedUnits returns the units within the listed parts that have no weights in the volume,
-// even in a subdirectory.
+// findOrphanedUnits returns the units for which the volume contains no weights, even in a
+// subdirectory. Only units at or below parts, the paths that this fetch has listed, can qualify.
 func (t *volumeTransfer) findOrphanedUnits(parts []string) map[string]bool {
 	orphaned := map[string]bool{}
 	for unit := range t.saved.units {
@@ -158,9 +163,9 @@ func (t *volumeTransfer) addDownload(local string, covered bool) {
 	}
 }
 
-// holder returns the directory of the downloaded checkpoint that contains dir, or "". A
-// subdirectory whose weights exist only in the volume, such as a newer checkpoint-500, is a
-// separate checkpoint and does not belong to the unit above it.
+// holder returns the top directory of the downloaded checkpoint that dir belongs to, or "".
+// Subdirectories of a unit normally belong to the unit. The exception is a subdirectory whose
+// weights exist only in the volume, such as a newer checkpoint-500, which is a separate checkpoint.
 func (t *volumeTransfer) holder(dir string) (found string) {
 	if len(t.saved.weights[dir]) > 0 {
 		found = dir
@@ -187,8 +192,9 @@ func (t *volumeTransfer) isHeld(name string) bool {
 	return t.holder(path.Dir(name)) != "" && !t.isIndependent(name)
 }
 
-// hasNoSuccessor reports whether a directory belongs to a downloaded checkpoint for which the volume
-// has no weights. A run that has only written its configuration so far must not replace it.
+// hasNoSuccessor reports whether dir belongs to a downloaded checkpoint, and the volume contains no
+// weights to replace that checkpoint's. This happens when a new run has written only its
+// configuration so far, which must not overwrite the configuration of the downloaded weights.
 func (t *volumeTransfer) hasNoSuccessor(dir string) bool {
 	if t.saved.orphaned[t.holder(dir)] {
 		return true
@@ -197,7 +203,9 @@ func (t *volumeTransfer) hasNoSuccessor(dir string) bool {
 	return len(saved) > 0 && len(t.listed.weights[dir]) == 0 && !slices.ContainsFunc(saved, t.isListed)
 }
 
-// isRequested implements transfer.isNamed.
+// isRequested reports whether the user has requested a file by naming it, a directory above it, or
+// the weights beside it. Naming a directory does not request the files of a checkpoint whose
+// weights the volume cannot replace; see hasNoSuccessor. isRequested implements transfer.isNamed.
 func (t *volumeTransfer) isRequested(name string) bool {
 	if t.volume.named[name] != nil || t.neighbors[name] {
 		return true
@@ -221,8 +229,8 @@ func (s volumeScope) findNamedWeights(l listing) map[string]bool {
 }
 
 // addNeighbors fills t.neighbors with the other files of each checkpoint whose weights the user has
-// named. Finding them required listing whole directories, so it returns the listing without the
-// files that are neither requested nor neighbors.
+// named. To find those files, open has listed whole directories. addNeighbors therefore returns the
+// listing without the extra files, which are neither requested nor neighbors.
 func (t *volumeTransfer) addNeighbors(listed []files.File) []files.File {
 	parts := t.volume.parts()
 	return slices.DeleteFunc(slices.Clone(listed), func(f files.File) bool {
@@ -259,7 +267,8 @@ func (t *volumeTransfer) isNeighbor(f files.File) bool {
 	return saved[at].Source.Part && max(f.Bytes, saved[at].size) <= smallFile
 }
 
-// isSiblingShard reports whether the user has named a shard of the same model.
+// isSiblingShard reports whether name is a model shard, and the user has named any shard of that
+// model in this fetch.
 func (t *volumeTransfer) isSiblingShard(name string) bool {
 	set := checkpoint.ShardSet(name)
 	if set == "" {
@@ -273,13 +282,15 @@ func (t *volumeTransfer) isSiblingShard(name string) bool {
 	return false
 }
 
-// groupOf returns the directory whose checkpoint files must be replaced together with a file: the
-// outermost named directory above the file, or else its parent.
+// groupOf returns the directory that identifies a file's group. The checkpoint files in a group
+// must be replaced together. The directory is the outermost one above the file that the user has
+// named or, if there is none, the file's parent.
 func (t *volumeTransfer) groupOf(name string) string {
 	return cmp.Or(t.volume.unitOf(name), path.Dir(name))
 }
 
-// findCheckpoints returns the results that must be installed together, by groupOf.
+// findCheckpoints returns the results that are checkpoint files, keyed by groupOf. The results in
+// each group must be installed together.
 func (t *volumeTransfer) findCheckpoints() map[string][]*result {
 	groups, checkpoints := map[string][]*result{}, map[string]bool{}
 	for _, r := range t.results {
@@ -288,8 +299,8 @@ func (t *volumeTransfer) findCheckpoints() map[string][]*result {
 		}
 		group := t.groupOf(r.name)
 		groups[group] = append(groups[group], r)
-		// A small model with an unknown extension can be recognized only because the user once
-		// fetched it by name.
+		// wasNamed covers a small model with an unknown extension. The only sign that such a file
+		// is a model is that the user once fetched it by name.
 		if checkpoint.IsWeights(r.name, r.Bytes) || t.isHeld(r.name) || t.wasNamed(r, r.earlier) {
 			checkpoints[group] = true
 		}
@@ -302,8 +313,8 @@ func (t *volumeTransfer) findCheckpoints() map[string][]*result {
 	return groups
 }
 
-// dropNewlyHeld discards the downloads that belong to a checkpoint that another fetch has installed
-// since they were selected.
+// dropNewlyHeld discards the automatic downloads that would change a checkpoint which a concurrent
+// fetch has installed since this fetch selected its files.
 func (t *volumeTransfer) dropNewlyHeld() {
 	t.results = slices.DeleteFunc(t.results, func(r *result) bool {
 		if r.Mode.IsDir() || r.follows || r.state == fetchplan.Present || t.isNamed(r.name) || !t.isHeld(r.name) {
@@ -346,8 +357,9 @@ func (t *volumeTransfer) findRemains(written map[string]bool) (remains []localCo
 	return remains
 }
 
-// isRemovable reports whether a file that the listing lacks may be removed: it must be an unedited
-// download that the volume no longer has.
+// isRemovable reports whether a local file that is missing from the volume's listing may be
+// removed. It must be a download that the user has not edited, and the volume must no longer
+// contain it.
 func (t *volumeTransfer) isRemovable(c localCopy) bool {
 	if c.Original || c.At.After(t.listedAt) || fetchplan.IsGitignore(c.path) || t.hasOtherSpelling(c.name) {
 		return false
@@ -355,7 +367,8 @@ func (t *volumeTransfer) isRemovable(c localCopy) bool {
 	return c.Contents != "" && t.observe(c.path).Contents == c.Contents
 }
 
-// hasOtherSpelling reports whether a file system could equate an unlisted name with a listed one.
+// hasOtherSpelling reports whether the listing contains a name that a file system could treat as
+// identical to name, such as Model.pt for model.pt.
 func (t *volumeTransfer) hasOtherSpelling(name string) bool {
 	spelling := fetchplan.Spelling(name)
 	for listed := range t.listed.files {
@@ -378,7 +391,8 @@ func (t *volumeTransfer) namesToUpdate(name string) (names []string) {
 	case t.saved.units[holder]:
 		return []string{holder}
 	}
-	// Naming the directory could download many other checkpoints, so prefer the weights.
+	// Suggest the weights files rather than their directory where possible, because fetching the
+	// directory could download many other checkpoints.
 	for _, c := range t.saved.weights[dir] {
 		if _, listed := t.listed.files[c.name]; listed {
 			names = append(names, c.name)

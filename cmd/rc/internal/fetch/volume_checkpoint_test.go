@@ -45,7 +45,8 @@ func TestWhatAFetchDoesWithAListedFile(t *testing.T) {
 	}
 }
 
-// train writes files below out/ for a run. Names that contain "big" are large.
+// train simulates a training run that writes the named files below out/ in the volume, with run as
+// their contents. Files whose names contain "big" are large.
 func (v *outputVolume) train(run string, names ...string) {
 	for _, name := range names {
 		text := run
@@ -77,7 +78,7 @@ func TestALaterRunNeverChangesADownloadedCheckpoint(t *testing.T) {
 			v.fetch()
 			v.fetch("out/final")
 			v.options = o
-			v.train("11", "final/index.json", "final/steps/config.json", "final/new/vocab.txt") // before the weights
+			v.train("11", "final/index.json", "final/steps/config.json", "final/new/vocab.txt") // no new weights yet
 			v.remove("out/final/extra.json")
 			v.fetch()
 			v.train("12", all...)
@@ -317,7 +318,7 @@ func TestReplacingPartOfACheckpointWarnsOfAMixture(t *testing.T) {
 	pipeline := []string{"m/index.json", "m/unet/model.pt", "m/vae/model.pt"}
 	for title, c := range map[string]struct {
 		files         []string
-		first, second string // the named paths
+		first, second string // the paths that the first and the second fetch request
 		dropped       string // a file that the second run deletes
 		want          string // the end of the warning, or "" for none
 	}{
@@ -441,7 +442,8 @@ func TestAnOmittedCheckpointIsNoLocalChangeInACopiedProject(t *testing.T) {
 	v.train("1", "m/big.pt", "m/rng.pth")
 	v.fetch()
 	out := filepath.Join(v.dir, "out")
-	// Like cp -a, the chmod changes only the ctime. Sleep first, because its resolution is coarse.
+	// Simulate copying the project with cp -a: the chmod changes only the file's ctime. Sleep
+	// first, because file timestamps have a coarse resolution.
 	time.Sleep(20 * time.Millisecond)
 	must(t, os.Chmod(filepath.Join(out, "m/rng.pth"), 0o644))
 	OmitIncomplete(out, filecopy.VolumeTree{"m": {Mode: os.ModeDir}, "m/rng.pth": {Size: 1}})

@@ -13,13 +13,13 @@ import (
 	"rcd/cmd/rc/internal/files"
 )
 
-// This file finds the local copies of files that a volume no longer has. It reads no contents:
-// package fetchplan decides which of them go to the trash.
+// This file finds the local copies of files that a volume no longer contains. It reads no file
+// contents, and leaves it to package fetchplan to decide which copies go to the trash.
 
 // leftovers is the result of findLeftovers.
 type leftovers struct {
 	candidates []fetchplan.Leftover // in the order of fetchplan.Input.Leftovers
-	gone       []string             // all transferred files that the volume has lost, including backups
+	gone       []string             // all transferred files deleted from the volume, even backups
 }
 
 // leftoverSearch walks the parts of the local directory that correspond to a listing.
@@ -47,8 +47,8 @@ func (t *volumeTransfer) findLeftovers(listed []files.File) leftovers {
 	for host, request := range t.volume.requests {
 		for _, part := range slices.Concat(request.Scanned, request.Named) {
 			name := path.Join(t.volume.Path, string(part))
-			// Skip a named path that the volume no longer has. Asking for a file must not remove
-			// its last copy.
+			// Skip a path that the user has named if the volume no longer contains it. Otherwise, a
+			// request to fetch a file would remove its last copy.
 			if _, exists := s.modes[name]; !exists && name != t.volume.Path && t.volume.named[name] != nil {
 				continue
 			}
@@ -70,19 +70,20 @@ func (s *leftoverSearch) hostsCovering(name string) (hosts []string) {
 	return hosts
 }
 
-// walk searches a local directory, which must not be a symlink. It reports whether the volume no
-// longer has the directory and the local copy contains a large file.
+// walk collects the leftovers below a local directory, which must not be a symlink. hasLarge is
+// true if the directory was deleted from the volume, and its local copy contains a large file.
 func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 	isCovered := len(s.hostsCovering(dir)) > 0
 	if !isCovered && !s.above[dir] {
 		return false
 	}
 	isGone := isCovered && dir != s.volume.Path && !s.modes[dir].IsDir()
-	entries, _ := os.ReadDir(s.to.absolute(dir)) // unreadable files stay
-	if isGone {                                  // removeDirectory disposes of metadata files
+	entries, _ := os.ReadDir(s.to.absolute(dir)) // on error, the unread entries are kept
+	if isGone {                                  // removeDirectory handles files such as .DS_Store
 		entries = s.withoutMetadata(dir, entries)
 	}
-	// Visit .gitignore last, because it can be removed only after the files that it may ignore.
+	// Visit .gitignore last, because it can be removed only after the files that it may ignore have
+	// been removed.
 	if at := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() == gitignore }); at >= 0 {
 		entries = slices.Concat(entries[:at], entries[at+1:], entries[at:at+1])
 	}
@@ -114,7 +115,9 @@ func isLarge(e fs.DirEntry) bool {
 	return err != nil || info.Size() > smallFile
 }
 
-// visit adds a local file or symlink to s.gone and s.candidates, if it belongs there.
+// visit examines a local file or symlink that rc may have transferred. If the file was deleted from
+// the volume, visit adds it to s.gone. If the planner may be able to remove the file, visit adds it
+// to s.candidates.
 func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
 	if s.hasFile(local) {
 		return
@@ -131,8 +134,8 @@ func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
 		return
 	}
 	if s.ledger.wasClearedAfter(s.volume.Dir, strings.TrimPrefix(l.Source, s.volume.Path+"/"), last.Source.Listed) {
-		// Forget the file's origin, so that it stays protected even if the record of the clearing
-		// is lost.
+		// The local copy must be kept; see KeepLocalCopies. Forget which volume it came from, so
+		// that later fetches keep it even if the record from KeepLocalCopies is lost.
 		if downloaded {
 			last.Source = last.Source.naming()
 			s.ledger.put(s.to.absolute(local), last)
@@ -159,7 +162,8 @@ func (s *leftoverSearch) hasFile(name string) bool {
 	return found && !mode.IsDir()
 }
 
-// isOtherSpelling reports whether the local file system equates a file's name with a listed one.
+// isOtherSpelling reports whether the local file system treats local as the same file as one in the
+// listing, for example because their names differ only in case.
 func (s *leftoverSearch) isOtherSpelling(local string) bool {
 	if s.spellings == nil {
 		s.spellings, s.local = map[string][]string{}, newSpellings(s.to)
@@ -173,8 +177,8 @@ func (s *leftoverSearch) isOtherSpelling(local string) bool {
 	return slices.ContainsFunc(s.spellings[fetchplan.Spelling(local)], func(name string) bool { return s.local.areSame(local, name) })
 }
 
-// recheck updates the candidates with what other fetches have recorded since findLeftovers ran,
-// possibly before a long download. It drops the files that were fetched again in the meantime.
+// recheck updates the candidates from the ledger, because other fetches may have run during the
+// download that followed findLeftovers. It drops the files that were fetched again in the meantime.
 func (t *volumeTransfer) recheck(candidates []fetchplan.Leftover) (valid []fetchplan.Leftover) {
 	clear(t.ledger.known)
 	for _, l := range candidates {
@@ -187,8 +191,8 @@ func (t *volumeTransfer) recheck(candidates []fetchplan.Leftover) (valid []fetch
 	return valid
 }
 
-// noteKept tells the user about the files that the volume has lost, but that stay in the local
-// directory among newer ones. Automatic fetches mention each file once.
+// noteKept tells the user about the files that were deleted from the volume but are kept locally,
+// where they remain among newer files. Automatic fetches mention each file only once.
 func (t *volumeTransfer) noteKept(gone []string) {
 	var kept []string
 	for _, name := range gone {

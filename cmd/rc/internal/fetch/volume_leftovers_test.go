@@ -21,7 +21,8 @@ func (v *outputVolume) remove(names ...string) {
 	}
 }
 
-// wantIn checks the files and empty directories below dir. It abbreviates their contents.
+// wantIn compares the files and empty directories below dir with want, a list such as "a=1 empty/".
+// Only the first five bytes of each file are compared.
 func (v *outputVolume) wantIn(dir, want string) {
 	v.t.Helper()
 	var all []string
@@ -57,7 +58,7 @@ func TestFilesThatAVolumeHasLostGoToTheTrash(t *testing.T) {
 	v.wantIn(path.Join(r.Trash, "out"), "a=1 mine.volume=1 old/.gitignore=* old/deep/b=1 to-dir=1 to-file/c=1")
 	v.wantNote(r, "moved out/a and 5 more to .rc/trash/")
 
-	v.listed["out/a"] = returning // as if it had been renamed and renamed back
+	v.listed["out/a"] = returning // the file returns unchanged, as after two renames
 	v.fetch()
 	v.wantText("out", "a", "1")
 }
@@ -232,7 +233,8 @@ func TestForcePutsAVolumesFilesInPlace(t *testing.T) {
 	for _, name := range []string{"edited", "mine", "dir", "file/x", "runs.db", "runs.db-wal", "unrelated", ".rcignore"} {
 		v.write("out/"+name, "own")
 	}
-	// Use a subdirectory, because weights in the root would protect all the other files.
+	// Use a subdirectory. Weights directly in out/ would make the files beside them count as part
+	// of a checkpoint, which --force does not replace.
 	v.write("out/a/best.pt", largeText)
 	v.set("1", "out/mine", "out/dir/y", "out/file", "out/runs.db", "out/.rcignore", "out/a/best.pt")
 	v.fetch()

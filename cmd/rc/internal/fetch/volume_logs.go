@@ -7,12 +7,14 @@ import (
 	"rcd/cmd/rc/internal/mirror"
 )
 
-// This file lets --watch keep updating a log that has outgrown the size limit for automatic
-// downloads. Appending loses nothing, so it is safe even if the local copy is a backup. Only a
-// download can show whether the file has merely grown or was rewritten.
+// This file lets --watch keep updating ("follow") a log that has outgrown the size limit for
+// automatic downloads. Appending loses no data, so it is safe even for a local copy that rc would
+// not overwrite (see isBackup). Only a download can show whether the file has merely grown or was
+// rewritten.
 
-// maxLogGrowth is how far a followed log may be ahead of its local copy. It keeps --watch from
-// downloading a large checkpoint that it first saw while the job was writing it.
+// maxLogGrowth is how many bytes larger than its local copy a file may be and still count as a
+// growing log. Without this limit, --watch would download a large checkpoint that it had first
+// fetched while the file was still small and incomplete.
 const maxLogGrowth = 100 << 20
 
 // mayBeGrowingLog reports whether a file that would normally be downloaded only by name may be a
@@ -27,10 +29,13 @@ func (t *volumeTransfer) mayBeGrowingLog(r *result) bool {
 		return false
 	}
 	if t.isHeld(r.name) && (last.Source.Named || info.Size() <= smallFile) {
-		// Next to downloaded weights, continue only with a log that is already being followed.
+		// The file counts as part of a downloaded checkpoint, so do not start treating it as a log.
+		// The condition exempts a large local copy that the user never fetched by name, because
+		// that can be a log that --watch is already appending to.
 		return false
 	}
-	// Size and time match, but the last round of --watch must still compare a followed log.
+	// The local copy has the same size and time, which does not prove that it is current. If
+	// --watch has been appending to it, download the file once more to compare the contents.
 	if r.unverified != nil {
 		return last.Source.Appended
 	}

@@ -15,9 +15,10 @@ import (
 	"rcd/filecopy"
 )
 
-// A local directory often has a checkpoint's small files without its weights. This file records
-// which weights a volume has, so that rc volume add can recognize an incomplete checkpoint and
-// avoid uploading it, even after the volume is lost.
+// Automatic fetches skip large files, so a local directory often contains a checkpoint's small
+// files without its weights. This file records which weights a volume contains. With those records,
+// rc volume add can recognize an incomplete local checkpoint and avoid uploading it, even after the
+// original volume is lost.
 
 // weightsKey returns the ledger key for the weights at name, a path in the volume whose local
 // directory is mountPoint. Slashes in name are escaped, so that all of a volume's keys are stored
@@ -50,10 +51,11 @@ func (l *ledger) listedWeights(mountPoint string) map[string]int64 {
 	return sizes
 }
 
-// rememberWeights records the weights in a listing. It forgets weights that the volume no longer
-// has only if their local directory is gone, or if the volume has other checkpoint files in that
-// directory. The rest must be remembered, because rc volume clear keeps the local small files that
-// belonged to them.
+// rememberWeights records the weights files in a listing, for OmitIncomplete.
+//
+// It usually keeps the record of weights that were deleted from the volume, because rc volume clear
+// leaves the checkpoint's small files in the local directory. It drops such a record only if that
+// local directory is gone, or if the same directory in the volume contains other checkpoint files.
 func (t *volumeTransfer) rememberWeights(listed []files.File) {
 	mountPoint := t.to.absolute(t.volume.Path)
 	earlier := t.ledger.listedWeights(mountPoint)
@@ -83,18 +85,19 @@ func (t *volumeTransfer) rememberWeights(listed []files.File) {
 	}
 }
 
-// Incomplete describes the checkpoints of which a local directory has only a part. Its paths are
-// sorted, and relative to that directory.
+// Incomplete describes the checkpoints in a volume's local directory that lack some or all of their
+// weights. The paths are sorted, and relative to that directory.
 type Incomplete struct {
-	// Omitted lists the directories that lack their weights. Only their reports are uploaded.
+	// Omitted lists the directories that lack their weights. Only the logs, plots and metrics in
+	// them are uploaded.
 	Omitted []string
 	// Missing lists the absent weights in directories that are uploaded anyway, because they
 	// contain other weights.
 	Missing []string
 }
 
-// OmitIncomplete removes the files of checkpoints that lack their weights from tree, which is about
-// to be uploaded from the absolute path dir. Otherwise, a program would try to resume from such a
+// OmitIncomplete edits tree, which is about to be uploaded from the absolute path dir, to exclude
+// the checkpoints that lack their weights. Otherwise, a program would try to resume from such a
 // checkpoint, and fail.
 func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 	l := newLedger()
@@ -129,8 +132,9 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 		for _, name := range children[parent] {
 			if e := tree[name]; !e.Mode.IsDir() && e.HostPath == "" && !checkpoint.IsReport(name) {
 				delete(tree, name)
-				// Copying a project changes every ctime. Record the current one, or the next
-				// submission would suggest uploading the omitted file.
+				// If the project was copied, this file's ctime has changed, which looks like a
+				// local change. Record the current ctime, or the next submission would suggest
+				// uploading the omitted file.
 				l.refreshChangeTime(filepath.Join(dir, name))
 			}
 		}
@@ -152,8 +156,10 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 	return found
 }
 
-// expectedWeights returns listedWeights. rc 0.9 did not record those, so if there are none, it
-// returns the large files in dirs that fetches have told the user about; see markMentioned.
+// expectedWeights returns the sizes of the weights that the volume is known to have contained, by
+// path. They normally come from listedWeights, but rc 0.9 did not write those records. If there are
+// none, expectedWeights falls back to the large files in dirs that fetches have told the user
+// about; see markMentioned.
 func (l *ledger) expectedWeights(mountPoint string, dirs []string) map[string]int64 {
 	sizes := l.listedWeights(mountPoint)
 	if len(sizes) > 0 {

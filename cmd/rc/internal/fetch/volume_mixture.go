@@ -19,7 +19,8 @@ import (
 // install, while t.saved still describes the earlier downloads.
 func (t *volumeTransfer) warnOfMixtures() {
 	// hasNewSettings has a key for each directory in which checkpoint files were replaced. The
-	// value is true if any of those files is not weights, such as config.json.
+	// value is true if the replaced files include something other than weights, such as
+	// config.json.
 	hasNewSettings := map[string]bool{}
 	units := map[string]bool{}
 	for _, name := range t.replaced {
@@ -64,8 +65,8 @@ func (t *volumeTransfer) warnOfMixtures() {
 	}
 }
 
-// isPartlyListed reports whether a local directory has weights, and checkpoint files that this fetch
-// has not compared with the volume.
+// isPartlyListed reports whether the local directory unit contains weights, and also contains
+// checkpoint files that this fetch has not compared with the volume.
 func (t *volumeTransfer) isPartlyListed(unit string) bool {
 	hasWeights, hasUnlisted := t.saved.units[unit], false
 	// Ignore errors, which at worst suppress the warning.

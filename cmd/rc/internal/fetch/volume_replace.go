@@ -26,10 +26,11 @@ import (
 // fetch can undo them after a crash.
 
 const (
-	// installStage contains the journal. Its lock makes fetches take turns at changing local files.
+	// installStage names the staging directory that contains the journal. Its lock ensures that
+	// only one fetch at a time changes the local copy of a volume.
 	installStage = "volume-install"
-	// journalFile is in a subdirectory, because stage.close disregards top-level files when it
-	// decides whether to keep a stage.
+	// journalFile is the path of the journal. It is in a subdirectory, because stage.close ignores
+	// top-level files when it decides whether to keep a staging directory.
 	journalFile = "." + installStage + partSuffix + "/journal/renames"
 	// discardDir receives the replaced files that do not go to the trash.
 	discardDir = "." + installStage + partSuffix + "/old"
@@ -64,9 +65,10 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 	return unlock, nil
 }
 
-// UndoInterruptedFetch restores the checkpoint that a fetch into a project was replacing when it was
-// killed. Call it before reading the local copy of an output volume, whose partial checkpoint would
-// otherwise look like the user's work. It returns a warning for the user if it has restored files.
+// UndoInterruptedFetch restores the previous checkpoint if a fetch into project was killed while
+// replacing it. Call it before reading the local copy of an output volume, because a partly
+// replaced checkpoint would look like the user's own changes. It returns a warning for the user if
+// it has restored files.
 func UndoInterruptedFetch(ctx context.Context, project string) (warning string, err error) {
 	if _, err := os.Lstat(filepath.Join(project, journalFile)); err != nil {
 		return "", nil
@@ -106,8 +108,9 @@ func (t *volumeTransfer) dropIncomplete() {
 	slices.Sort(t.incompleteDirs)
 }
 
-// isLacking reports whether the listed version of a file has not arrived. A later version does not
-// count, because it may not match the other files.
+// isLacking reports whether the download failed to deliver the version of r that was listed. A
+// version that a job wrote after the listing does not count, because it may not match the
+// checkpoint's other files.
 func (t *volumeTransfer) isLacking(r *result) bool {
 	if r.state != fetchplan.Staged || r.Target != "" {
 		return r.state == fetchplan.Missing || r.state == fetchplan.Postponed
@@ -118,18 +121,21 @@ func (t *volumeTransfer) isLacking(r *result) bool {
 	}
 	isSettings := slices.Contains([]string{".json", ".yaml", ".yml"}, path.Ext(r.name))
 	if staged.Size() > r.Bytes && !isSettings && !checkpoint.IsWeights(r.name, staged.Size()) {
-		return false // probably a log, which would otherwise block every fetch from a running job
+		// The file has grown, so it is probably a log. Accept it, or the checkpoint could never be
+		// fetched while the job is running.
+		return false
 	}
 	precision := time.Microsecond
-	if staged.ModTime().Nanosecond()%int(10*time.Millisecond) == 0 { // as on FAT and exFAT
+	if staged.ModTime().Nanosecond()%int(10*time.Millisecond) == 0 { // coarse timestamps, as on FAT and exFAT
 		precision = 2 * time.Second
 	}
 	return staged.ModTime().Sub(r.Modified).Abs() >= precision
 }
 
-// planAroundOwnWeights returns the plan for the volume. If the user's own weights prevent requested
-// weights from being put in place, the plan also keeps the local files next to them, so that the
-// user's checkpoint stays intact. It saves the volume's versions under alternative names.
+// planAroundOwnWeights returns the plan for the volume. If requested weights conflict with the
+// user's own weights, the plan keeps the user's whole checkpoint intact, including the other files
+// in that directory. The volume's versions of those files are saved under alternative names, such
+// as config.volume.json.
 func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
 	plan, dirs := t.makePlan(), map[string]bool{}
 	for _, step := range plan.Steps {
@@ -261,7 +267,8 @@ func (t *volumeTransfer) writeJournal(journal []rename) error {
 	return err
 }
 
-// moveAway moves the old files of checkpoints, provided that they are still what the planner saw.
+// moveAway performs the renames that move the old checkpoint files out of the way. It fails if a
+// file has changed since the plan was made.
 func (t *volumeTransfer) moveAway(old []rename) error {
 	for _, m := range old {
 		from, to := string(m.From), string(m.To)
@@ -281,7 +288,9 @@ func (t *volumeTransfer) moveAway(old []rename) error {
 	return nil
 }
 
-// retract removes writes that are about to be undone from the ledger and the report.
+// retract reverts the bookkeeping for the completed writes among steps, before undoRenames reverts
+// the files themselves. It restores each path's ledger record from before, and removes the path
+// from the report's list of written files.
 func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]record) {
 	undone := map[string]bool{}
 	for _, step := range steps {
@@ -296,8 +305,8 @@ func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]recor
 	t.report.Written = slices.DeleteFunc(t.report.Written, func(name string) bool { return undone[name] })
 }
 
-// undoRenames reverses the renames of the journal that have happened, and then deletes it. It skips
-// files that have changed since.
+// undoRenames reverses the journal's completed renames, and then deletes the journal. It skips any
+// file whose contents have changed since the journal was written.
 func (t *volumeTransfer) undoRenames() error {
 	data, err := t.to.root.ReadFile(journalFile)
 	if err != nil {
@@ -344,9 +353,9 @@ func (l *ledger) refreshChangeTime(local string) {
 	l.put(local, last)
 }
 
-// mayRestore reports whether a path in the journal is in a stage, or is a file that rc has
-// transferred. The journal is untrusted, because a cloned repository can contain one, so it must
-// not be able to direct writes anywhere else.
+// mayRestore reports whether undoRenames may move a file to name, a path from the journal. The path
+// must be in a staging directory, or belong to a file that rc has transferred. A cloned repository
+// can contain a forged journal, which must not be able to direct writes anywhere else.
 func (t *volumeTransfer) mayRestore(name string) bool {
 	top, _, _ := strings.Cut(name, "/")
 	isStaged := top == "."+volumeMark+partSuffix || top == "."+largeStage+partSuffix

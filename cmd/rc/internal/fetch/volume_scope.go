@@ -67,8 +67,8 @@ func (f *Fetcher) copyDestination(name string) string {
 		_, err := os.Lstat(filepath.Join(f.Here, name))
 		return err == nil
 	}
-	// The names that the copy creates are unknown in two cases: for a pattern, and for the job's
-	// working directory, whose contents rc cp copies.
+	// A collision cannot be ruled out if the names that rc cp would create are unknown. That is the
+	// case for a pattern, and for the job's working directory, because rc cp copies its contents.
 	isPattern, isContents := strings.ContainsAny(name, "*?[{"), files.Covers([]string{name}, path.Clean(f.job.Cwd))
 	if !isPattern && !isContents && !exists(path.Base(name)) {
 		return "."
@@ -226,8 +226,8 @@ func (s volumeScope) parts() map[string]bool {
 	return parts
 }
 
-// requestsWith returns a copy of the requests that also lists the whole directory of each named
-// file, if that directory is in dirs. The keys of dirs are local paths.
+// requestsWith returns a copy of s.requests, extended to list whole directories. It adds the parent
+// directory of each path that the user has named, if that directory's local path is in dirs.
 func (s volumeScope) requestsWith(dirs map[string]bool) map[string]*files.VolumeRequest {
 	requests := map[string]*files.VolumeRequest{}
 	for host, request := range s.requests {
@@ -243,8 +243,9 @@ func (s volumeScope) requestsWith(dirs map[string]bool) map[string]*files.Volume
 	return requests
 }
 
-// unitOf returns the outermost named directory that contains a file, or "". The directory that a
-// job mounts does not count, because it contains all of the job's outputs.
+// unitOf returns the outermost directory above a file that the user has named in this fetch, or "".
+// The top directory that the job has mounted does not count, because it contains all of the job's
+// outputs rather than one checkpoint.
 func (s volumeScope) unitOf(local string) (unit string) {
 	for dir := path.Dir(local); len(s.named) > 0 && dir != s.Path && dir != "." && !s.roots[dir]; dir = path.Dir(dir) {
 		if s.named[dir] != nil {

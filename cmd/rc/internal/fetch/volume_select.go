@@ -16,12 +16,13 @@ type fileState struct {
 	current    bool // the local copy is known to match
 	unverified bool // the local copy has the same size and time, which may not prove a match
 	named      bool // the user requested the file, its directory, or the weights beside it
-	large      bool // the volume's version is not a small file
+	large      bool // the volume's version is larger than smallFile
 	protected  bool // the local copy is a backup, or the path belongs to a downloaded checkpoint
 	growingLog bool // see mayBeGrowingLog
-	// changedLocally is set if only the user has changed the file since the last transfer, judging
-	// by size and time. mayDifferUnseen is set if the volume's version may nevertheless have
-	// changed, because its size and time cannot be trusted.
+	// changedLocally is set if the user has edited or deleted the local copy, while the volume's
+	// file still has the size and time of the last transfer. mayDifferUnseen is set if the volume's
+	// file may have changed anyway, because its size and time are not reliable; see
+	// transfer.trusts.
 	changedLocally, mayDifferUnseen bool
 }
 
@@ -93,7 +94,9 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 		state, at := t.locate(r)
 		t.refreshSource(r, cmp.Or(at, r.earlier))
 		if state == fetchplan.Present && t.isPartOfDatabase(r, at, databases) {
-			t.results = append(t.results, r) // the planner must know that it is current
+			// Include the file although it needs no download. The planner handles a database and
+			// its journals together, so it must know which of them are current.
+			t.results = append(t.results, r)
 			continue
 		}
 		switch verdict := decide(t.stateOf(r, state)); verdict {
@@ -125,9 +128,9 @@ func (t *volumeTransfer) isPartOfDatabase(r *result, at string, databases map[st
 	return databases[r.name] || fetchplan.DatabaseOf(r.name) != "" || slices.ContainsFunc(fetchplan.Journals(at), wasFetched)
 }
 
-// changedOnlyLocally reports whether to skip a file that the user has edited or deleted, because
-// the volume still contains the version that rc last transferred. Only an explicit rc fetch
-// restores a deleted file.
+// changedOnlyLocally reports whether the user has edited or deleted the local copy of r, while the
+// volume still contains the version that rc last transferred. Such a file needs no download. An
+// explicit rc fetch restores deleted files, so a deletion counts only in an automatic fetch.
 func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
 	if t.isNamed(r.name) || r.unverified != nil || t.Force {
 		return false

@@ -20,8 +20,8 @@ type source struct {
 	Dir   string `json:"dir,omitempty"`
 	Host  string `json:"host,omitempty"`
 	Inode uint64 `json:"inode,omitempty"`
-	// Moves is how often the volume had moved when Host and Inode were recorded. A move changes
-	// both, but keeps the files.
+	// Moves is the number of times that the volume had been moved when Host and Inode were
+	// recorded. Moving a volume changes its host and inode, but keeps its files.
 	Moves int `json:"moves,omitempty"`
 	// Name is the quoted project path of the volume's file, if the copy has an alternative name.
 	Name   string    `json:"name,omitempty"`
@@ -29,8 +29,8 @@ type source struct {
 	// Changed is the ctime of the local copy; see changeTimeOfWeights.
 	Changed int64 `json:"changed,omitempty"`
 
-	// Named is set if the user has fetched this version by name, or an earlier version that has
-	// only been appended to since.
+	// Named is set if the user has fetched this version of the file by name. It stays set if later
+	// fetches only append to the file.
 	Named bool `json:"named,omitempty"`
 	// Part is set if the user's last request included the file indirectly, by naming its directory
 	// or the weights next to it.
@@ -77,7 +77,8 @@ func (t *volumeTransfer) newSource(r *result) source {
 	return s
 }
 
-// withNaming returns s with its naming fields updated for the way in which this fetch requests r.
+// withNaming returns s with Named, Part, Depth and Live updated to reflect how the user has
+// requested r in this fetch.
 func (t *volumeTransfer) withNaming(s source, r *result) source {
 	isWeights := checkpoint.IsWeights(r.name, r.Bytes)
 	s.Live = s.Live && !isWeights
@@ -96,8 +97,9 @@ func (t *volumeTransfer) withNaming(s source, r *result) source {
 	return s
 }
 
-// refreshSource updates the record of the existing local copy of a listed file, if there is one. It
-// runs before the download, so that a file that the user names is protected even if that fails.
+// refreshSource updates the ledger record of local, the existing copy of r, if there is one. It
+// runs before the download, so that a file that the user names is marked as Named even if the
+// download fails.
 func (t *volumeTransfer) refreshSource(r *result, local string) {
 	if local == "" {
 		return
@@ -115,8 +117,9 @@ func (t *volumeTransfer) refreshSource(r *result, local string) {
 	}
 }
 
-// isListedOn reports whether a host's listing shows the directory from which a file was downloaded.
-// The hosts of a volume can have separate copies, and a directory can be replaced by another one.
+// isListedOn reports whether the directory that this fetch has listed on host is the one from which
+// the file described by s was downloaded. The same path is no proof: each of a volume's hosts can
+// have a separate copy, and the directory may have been replaced since.
 func (t *volumeTransfer) isListedOn(host string, s source) bool {
 	if s.Dir != t.volume.Dir {
 		return false
@@ -148,9 +151,10 @@ const clearedKind = "cleared"
 // clearedKey returns the ledger key for the last time that the user cleared a path in a volume.
 func clearedKey(dir, below string) string { return clearedKind + " " + path.Join(dir, below) }
 
-// KeepLocalCopies makes later fetches keep the files that any project on this machine has
-// downloaded so far from a path in a volume. dir is the volume's expanded directory, and below is a
-// clean path in it, or "." for everything.
+// KeepLocalCopies protects the files that were downloaded so far from a path in a volume, in all
+// projects on this machine. Later fetches do not move them to the trash when they disappear from
+// the volume. dir is the volume's expanded directory, and below is a clean path in it, or "." for
+// everything.
 //
 // Call it before rc deletes or forgets the volume's files, and do not proceed after an error. Call it
 // again after a deletion, to cover downloads that were in progress.

@@ -42,8 +42,8 @@ type outputVolume struct {
 	failure    error  // the error that the download returns
 	lost       string // if set, the only file that does not arrive
 
-	afterListing func()                // may be nil
-	prepare      func(*volumeTransfer) // may be nil
+	afterListing func()                // if set, runs between the listing and the update
+	prepare      func(*volumeTransfer) // if set, can modify the transfer before it runs
 }
 
 func newOutputVolume(t *testing.T) *outputVolume {
