@@ -32,7 +32,8 @@ func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
 	clear(t.to.dirs) // the cache predates the download and may be stale
 	t.broken, t.vacated = map[string]bool{}, map[string]bool{}
 	for {
-		// For a volume, findLeftovers has already excluded renamed files, using the complete
+		// Do not delete a local file that is also a result under another spelling, such as Model.pt
+		// and model.pt. For a volume, findLeftovers has already checked this against the complete
 		// listing.
 		if !t.fromVolume {
 			t.keepRenamed(plan.Steps)
@@ -87,8 +88,8 @@ func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
 			err = fmt.Errorf("%s %s: %w", step.Action, files.Quoted(step.Path), err)
 			t.failed = cmp.Or(t.failed, t.cannotWrite(t.to.absolute(step.Path), err))
 		}
-		// In a volume, later steps assume that this step has freed the path, so replan if it
-		// failed.
+		// In a volume's plan, later steps rely on a deletion or displacement having freed its path.
+		// If that step failed, make apply plan again.
 		if vacates := step.Action == fetchplan.Delete || step.Action == fetchplan.Displace; err != nil && vacates && t.fromVolume {
 			return &changedError{step.Path}
 		}
@@ -227,8 +228,8 @@ func (t *transfer) discardLeftover(step fetchplan.Step) error {
 }
 
 // removeDirectory removes a directory that is empty apart from files such as .DS_Store, which go to
-// the trash. If those files kept the directory alive, a program could mistake it for a checkpoint
-// and try to resume from it.
+// the trash. If the directory were left behind because of those files, a program could mistake it
+// for a checkpoint and try to resume from it.
 func (t *transfer) removeDirectory(dir string) error {
 	entries, err := fs.ReadDir(t.to.root.FS(), dir)
 	if err != nil {
@@ -245,9 +246,10 @@ func (t *transfer) removeDirectory(dir string) error {
 	return t.to.root.Remove(dir)
 }
 
-// withoutMetadata returns the entries of dir, except for file manager metadata such as .DS_Store.
-// It keeps a transferred file that merely has such a name, like a program's thumbs.db, so that the
-// planner decides what happens to it.
+// withoutMetadata filters file manager metadata, such as .DS_Store, out of the entries of dir. A
+// file that rc has transferred stays in the list even if its name looks like metadata, such as a
+// thumbs.db that a job wrote, so that the planner decides what happens to it. Finder settings are
+// always filtered out.
 func (t *transfer) withoutMetadata(dir string, entries []fs.DirEntry) []fs.DirEntry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool {
 		name := path.Join(dir, e.Name())
@@ -272,12 +274,12 @@ func (t *transfer) displace(name string) error {
 	return nil
 }
 
-// forget deletes a removed entry from the mirror record or the ledger, the plan input and the
-// directory cache.
+// forget drops rc's records of a local path that this fetch has removed. It updates the plan input,
+// the directory cache, and either the ledger (for a volume) or the mirror record.
 func (t *transfer) forget(name string) {
 	if t.fromVolume {
-		// With the record still there, a later fetch would conclude that the user deleted the file,
-		// and would not download it again.
+		// If the ledger record remained, a later fetch would conclude that the user deleted the
+		// file, and would not download it again.
 		t.ledger.put(t.to.absolute(name), record{})
 	} else {
 		t.record.Remove(name)

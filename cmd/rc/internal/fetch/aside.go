@@ -69,9 +69,10 @@ func (t *transfer) recordAside(gone []string, complete bool) {
 }
 
 // recordedDeletions returns the paths that the job deleted. It reads them from the mirror record,
-// because the host may have evicted its own list. If this fetch only moves set-aside files into
-// place, it returns only the deletions in those files' folders. Other folders may contain another
-// job's files by now, and a deletion would leave them incomplete.
+// because the host may have evicted its own list. If this fetch only moves files from a directory
+// such as j-12/ into place, the result is limited to the folders that receive those files. Other
+// folders may contain another job's files by now, and deleting some of those files would leave the
+// folders incomplete.
 func (t *transfer) recordedDeletions() []string {
 	deleted := t.record.Aside[mirror.JobOf(t.job)].Deleted
 	if !t.fromRecord {
@@ -86,8 +87,9 @@ func (t *transfer) recordedDeletions() []string {
 	return slices.DeleteFunc(slices.Clone(deleted), func(name string) bool { return !arriving[mirror.FolderOf(name, false)] })
 }
 
-// omitsDeletion reports whether recordedDeletions omitted a file that is still among the project's
-// outputs. A later fetch of all results must then apply that deletion.
+// omitsDeletion reports whether the job deleted a file that recordedDeletions did not return and
+// that is still among the project's outputs. If so, the job must not be marked as fetched, so that
+// a later fetch of all results applies the deletion.
 func (t *transfer) omitsDeletion() bool {
 	applied := map[string]bool{}
 	for _, name := range t.input.Deleted {

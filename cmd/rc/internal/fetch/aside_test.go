@@ -99,7 +99,7 @@ func TestForceRepeatsNoDeletionOutsideTheFoldersThatItPutsInPlace(t *testing.T) 
 	first.fetch(forced)
 	second.fetch(forced)
 	p.has("logs/loss:2 out/shard:1 out/weights:1")
-	second.fetch(forced) // nothing is waiting, so this fetches everything
+	second.fetch(forced) // j-2/ has no files left to move, so this downloads all results
 	p.has("logs/loss:2 out/weights:2")
 }
 

@@ -30,7 +30,7 @@ type result struct {
 	earlier  string // a local file that may be an earlier version, or ""
 	unseen   string // the job whose version was replaced but not sent to this job, or ""
 
-	// follows is set for a file that is downloaded only because it may be a log that has grown; see
+	// follows is set if --watch downloads the file only because it may be a log that has grown; see
 	// mayBeGrowingLog.
 	follows  bool
 	extends  string // see fetchplan.Result.Extends
@@ -40,7 +40,7 @@ type result struct {
 	// that requests it by name.
 	newlyNamed bool
 
-	unverified *unverifiedCopy // set if the result is downloaded only for a comparison
+	unverified *unverifiedCopy // set if the download only serves to verify a local copy
 }
 
 // wasEdited reports whether the user changed the result while it was set aside in j-12/. Such a
@@ -119,8 +119,9 @@ func (t *transfer) postpone(wanted []*result, room int64) []*result {
 	return slices.DeleteFunc(wanted, func(r *result) bool { return r.state == fetchplan.Postponed })
 }
 
-// locate looks for a result that an earlier fetch has downloaded. If it finds only a copy that must
-// be compared first, the result counts as missing, and locate sets r.unverified.
+// locate looks for a local copy of a result from an earlier fetch. If a copy has the right size and
+// modification time but its contents cannot be trusted, locate returns fetchplan.Missing and sets
+// r.unverified, so that the result is downloaded and compared with the copy.
 func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
 	r.unverified = nil
 	state, at = t.locateCopy(r, t.trusts)
@@ -133,7 +134,8 @@ func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
 	return fetchplan.Missing, ""
 }
 
-// copyFilter reports whether to accept a local file that has a result's size and time.
+// copyFilter reports whether a local file with the same size and modification time as r counts as a
+// copy of r.
 type copyFilter func(r *result, local string) bool
 
 func anyCopy(*result, string) bool { return true }

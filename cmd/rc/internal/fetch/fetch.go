@@ -43,8 +43,9 @@ type Options struct {
 	// job's --results paths or, without those, all results.
 	Paths []string
 	Saved bool // fetch the snapshot from the last rc save
-	// Force puts the results of a job with --mirror, and the files of output volumes, in place. It
-	// moves conflicting files to .rc/displaced.
+	// Force writes files to their intended paths even if local files conflict with them, and moves
+	// the conflicting files to .rc/displaced. It applies to the results of a job with --mirror, and
+	// to output volumes.
 	Force bool
 	// Repeats is set if the caller fetches repeatedly until the job finishes. It suppresses
 	// warnings about queued array members.
@@ -58,8 +59,8 @@ type Options struct {
 	// Submitter identifies the owner if the token has no name. It defaults to the configured
 	// submitter.
 	Submitter string
-	// Ended, if not nil, is the job's final state. Providing it saves the fetch a request. Set it
-	// only if the state was just received. It is ignored for a multi-node job.
+	// Ended, if not nil, is the job's final state, which the fetch then need not request from the
+	// cluster. Set it only if the state was just received. It is ignored for a multi-node job.
 	Ended *wire.Job
 	// Progress receives download progress, and Note receives messages that explain delays. Both may
 	// be nil, and may be called concurrently.
@@ -88,7 +89,8 @@ type Fetcher struct {
 	complete map[string]bool // array members that were fetched after they finished
 
 	locateVolume stored.VolumeLocator
-	// forcesVolumes is the value of Force for output volumes. checkForce may clear Force itself.
+	// forcesVolumes is set if --force applies to the job's output volumes. It is separate from
+	// Force, which checkForce clears if the flag does not also apply to the job's results.
 	forcesVolumes bool
 }
 
@@ -226,7 +228,8 @@ func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 		t.recordMembers()
 	}
 	t.sendReceipts(ctx, err)
-	// These warnings come last, because they do not mean that any result is missing.
+	// Add the spelling warnings last. The steps above treat warnings as a sign of missing results,
+	// and these warnings do not mean that any result is missing.
 	t.report.Warnings = append(t.report.Warnings, t.spellingWarnings()...)
 	return t.report, t.suggestVolumes(ctx, err)
 }
@@ -387,7 +390,8 @@ func (t *transfer) listCluster(ctx context.Context) error {
 func (t *transfer) add(f files.File, chosen bool) {
 	switch why := refusal(f.Path); {
 	case f.Path == packagelist.FileName:
-		// Skip silently. Older hosts include it in the results of a job that has touched it.
+		// Skip rc's package list silently. Older hosts report it as a result if the job has touched
+		// it.
 	case why == "" && !chosen:
 		t.unchosen = append(t.unchosen, &result{File: f, name: f.Path})
 	case !chosen, t.origin.Mirror && files.Covers([]string{".git"}, f.Path):

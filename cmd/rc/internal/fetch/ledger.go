@@ -21,12 +21,12 @@ type record struct {
 	Original bool `json:"original,omitempty"`
 	// Uploaded is set if rc volume add has uploaded the file since the last fetch.
 	Uploaded upload `json:"uploaded,omitzero"`
-	// Size is the size of a weights file in the volume. It is set only in records with a
-	// weightsKey.
+	// Size is the size of a weights file in the volume. It is set only in records whose key comes
+	// from weightsKey.
 	Size int64 `json:"size,omitempty"`
 	// Source is set for a file from an output volume.
 	Source source `json:"source,omitzero"`
-	// Volume summarizes a whole volume. It is set only in records with a contentsKey.
+	// Volume summarizes a whole volume. It is set only in records whose key comes from contentsKey.
 	Volume contents `json:"volume,omitzero"`
 }
 
@@ -70,7 +70,8 @@ func (l *ledger) put(path string, r record) {
 	l.unsaved[dir][strconv.Quote(name)] = r
 }
 
-// save merges the unsaved records into the files, which other processes may have updated.
+// save merges the unsaved records into the ledger's files. It rereads each file first, because
+// another process may have updated it.
 func (l *ledger) save() {
 	clear(l.known)
 	if len(l.unsaved) == 0 {

@@ -15,21 +15,26 @@ import (
 	"rcd/internal/worktree"
 )
 
-// This file decides where the ledger stores a directory's records:
+// This file decides where the ledger stores a directory's records. There are three locations:
 //
-//   - A checkout with an ID stores them next to the ID, by relative path. They survive a rename and
-//     a cleared cache, and a copy of the checkout inherits them.
-//   - The times of rc volume clear concern every checkout, so they are in the user's volume state.
-//   - All others are in the user's cache, by absolute path. Versions up to 0.9 use only the cache.
+//   - Records for a checkout that has an ID are stored next to that ID, keyed by relative path.
+//     They survive renaming the checkout and clearing the cache, and a copy of the checkout
+//     inherits them.
+//   - Records of when rc volume clear ran apply to every checkout, so they are stored in the
+//     user's volume state (see package volumestate).
+//   - All other records are stored in the user's cache, keyed by absolute path. Versions of rc up
+//     to 0.9 use only the cache.
 
-// cacheRetention is how long the cache keeps a directory's records after the last fetch into it. The
-// other places keep them indefinitely, because they protect downloaded checkpoints.
+// cacheRetention is how long the cache keeps a directory's records after the last fetch into that
+// directory. Records in the other two locations never expire, because they keep fetches from
+// replacing or deleting downloaded checkpoints.
 const cacheRetention = 365 * 24 * time.Hour
 
-// ledgerFiles reads and writes the ledger's files. Its methods take the directory part of a key.
+// ledgerFiles reads and writes the ledger's files. The dir parameter of its methods is a ledger key
+// without the final file name.
 type ledgerFiles struct {
 	cache, cleared string                   // directories; "" if the user has no home
-	checkouts      map[string][]recordStore // results of storesOf
+	checkouts      map[string][]recordStore // caches the results of storesOf
 }
 
 // recordStore is a checkout's directory of ledger files. dir contains the records of the files
@@ -73,9 +78,9 @@ func (l ledgerFiles) storesOf(dir string) []recordStore {
 	return stores
 }
 
-// files returns the files that can contain a directory's records, with the preferred one first.
-// Records can be in the other files if they were written before the checkout had an ID, by an older
-// rc, or after a write to the preferred file failed.
+// files returns the ledger files that can contain a directory's records, with the preferred file
+// first. The other files can contain records that were written before the checkout had an ID, that
+// an older rc wrote, or that could not be written to the preferred file.
 func (l ledgerFiles) files(dir string) (files []string) {
 	add := func(store, key string) {
 		if store != "" {
@@ -109,8 +114,8 @@ func (l ledgerFiles) read(dir string) records {
 	for i := len(files) - 1; i >= 0; i-- {
 		for name, r := range readRecords(files[i]) {
 			misplaced = misplaced || i > 0
-			// On a tie, the misplaced record wins: it is an update that could not be written to the
-			// preferred file.
+			// If the timestamps are equal, keep the record that was read first, from the less
+			// preferred file. It is an update that could not be written to the preferred file.
 			if other, found := all[name]; !found || r.At.After(other.At) {
 				all[name] = r
 			}
@@ -122,7 +127,8 @@ func (l ledgerFiles) read(dir string) records {
 	return all
 }
 
-// write replaces a directory's records. If the checkout's store is read-only, it uses the cache.
+// write replaces a directory's records. If the preferred file cannot be written, for example in a
+// read-only checkout, it tries the other locations, ending with the cache.
 func (l ledgerFiles) write(dir string, all records) (written bool) {
 	for files := l.files(dir); len(files) > 0; files = files[1:] {
 		if l.replace(files, all) {

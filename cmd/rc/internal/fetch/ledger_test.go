@@ -31,7 +31,7 @@ func TestFetchRecordsFollowTheCheckout(t *testing.T) {
 			v.write(".git/HEAD", "")
 		}
 		v.set("1", "out/metrics", "out/run/loss")
-		v.fetch() // into the cache, like rc 0.9
+		v.fetch() // without a checkout ID, the records go to the cache, as in rc 0.9
 		v.mark()
 		for _, name := range []string{"out/metrics", "out/run/loss"} {
 			newLedger().get(filepath.Join(v.dir, name))
@@ -41,7 +41,7 @@ func TestFetchRecordsFollowTheCheckout(t *testing.T) {
 		v.fetch()
 		v.wantIn("out", "metrics=22 run/loss=22")
 
-		v.write("out/run/.git/HEAD", "") // a repository for publishing the model
+		v.write("out/run/.git/HEAD", "") // a nested repository must not hide the records
 		v.set("333", "out/run/loss")
 		v.fetch()
 		v.wantText("out", "run/loss", "333")
@@ -63,7 +63,7 @@ func TestACopyOfALinkedWorktreeLeavesTheOriginalsRecordsAlone(t *testing.T) {
 	v.set("22", "out/metrics")
 	v.fetch()
 	v.dir = original
-	v.renameAndClearCache() // without telling git
+	v.renameAndClearCache() // git's link to the worktree still has the old path
 	v.set("333", "out/metrics")
 	v.fetch()
 	v.wantIn("out", "metrics=333")

@@ -121,8 +121,8 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	return nil
 }
 
-// retakenFolders returns the folders in which a downloaded result differs from an output that
-// another job wrote; see fetchplan.Input.Retaken.
+// retakenFolders returns the folders in which this fetch would replace another job's output with
+// different contents; see fetchplan.Input.Retaken.
 func (t *transfer) retakenFolders() map[string]bool {
 	folders := map[string]bool{}
 	for _, r := range t.results {

@@ -141,7 +141,8 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	everything := requestedAll && !t.incomplete && t.failed == nil
 	behind := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Behind })
 	diverted := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Diverted != "" })
-	omitsDeletion := t.omitsDeletion() // before recordAside replaces the list
+	// Check this first, because recordAside replaces the recorded list of deletions.
+	omitsDeletion := t.omitsDeletion()
 	t.recordAside(gone, everything && !behind)
 
 	progress := t.record.Jobs[t.input.Job.Job]
@@ -228,7 +229,8 @@ func (t *transfer) addOutputs(record *mirror.Record) {
 			if contents, err := t.to.contentsOf(r.name); err == nil {
 				record.Add(r.name, self, contents)
 			}
-		// A comparison has shown that the recorded contents are outdated.
+		// The size and time are unchanged, but the download shows that the recorded contents are
+		// outdated.
 		case r.contents != "" && r.contents != known.Contents:
 			record.Add(r.name, self, r.contents)
 		}

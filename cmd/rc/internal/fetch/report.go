@@ -36,7 +36,7 @@ type Report struct {
 	unrelated []string           // outputs of other jobs that --force left among the results
 
 	volumeNotes     []string
-	deletedInVolume bool // Deleted includes files of a volume, which any job may have deleted
+	deletedInVolume bool // Deleted includes volume files, which another job may have deleted
 }
 
 // refused summarizes the files that were skipped for the same reason; see refusal.
@@ -237,8 +237,8 @@ func (r *Report) DeletedNote() string {
 	return fmt.Sprintf("moved %s to %s (%s)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.trashPath()+"/"), why)
 }
 
-// trashPath returns the path of the trash directory for display. For an array's volumes, the trash
-// is outside r.Directory.
+// trashPath returns the path of the trash directory for display. When an array's volumes are
+// fetched, the trash is in the project rather than in r.Directory.
 func (r *Report) trashPath() string {
 	if r.Trash == "" {
 		return r.relative(trashDir)

@@ -27,13 +27,14 @@ func newSpellings(to *destination) *spellings {
 	return &spellings{to: to, listings: map[string][]string{}, folded: map[string]map[string][]string{}}
 }
 
-// storedBase returns the last element of a path as its directory lists it. For a path that does not
-// exist, it returns that element unchanged.
+// storedBase returns the last element of a path, spelled as the file system stores it. For example,
+// it returns Results for results if only the case differs. If the path does not exist, storedBase
+// returns the element unchanged.
 func (s *spellings) storedBase(name string) string {
 	dir, base := path.Dir(name), path.Base(name)
 	names, known := s.listings[dir]
 	if !known {
-		entries, _ := fs.ReadDir(s.to.root.FS(), dir) // an unreadable directory has no other spellings
+		entries, _ := fs.ReadDir(s.to.root.FS(), dir) // on error, base is returned unchanged
 		for _, e := range entries {
 			names = append(names, e.Name())
 		}
@@ -63,16 +64,17 @@ func (s *spellings) stored(name string) string {
 	return path.Join(s.stored(path.Dir(name)), s.storedBase(name))
 }
 
-// areSame reports whether two paths lead to one entry. Inode numbers alone cannot tell, because a
-// FUSE file system can report a different one for each spelling.
+// areSame reports whether two paths refer to the same file or directory. Comparing inode numbers is
+// not enough, because a FUSE file system can report a different number for each spelling.
 func (s *spellings) areSame(a, b string) bool {
 	infoA, _ := s.to.root.Lstat(a) // os.SameFile is false for nil
 	infoB, _ := s.to.root.Lstat(b)
 	return os.SameFile(infoA, infoB) || s.stored(a) == s.stored(b)
 }
 
-// keepRenamed cancels the deletions of entries that are also results under another spelling, as after
-// a job has renamed Model.pt to model.pt.
+// keepRenamed cancels a planned deletion if the local file system treats the path as the same file
+// as one of the results. For example, after a job renames Model.pt to model.pt, deleting Model.pt
+// on a case-insensitive disk would delete the result.
 func (t *transfer) keepRenamed(steps []fetchplan.Step) {
 	var written map[string][]string
 	local := newSpellings(t.to)

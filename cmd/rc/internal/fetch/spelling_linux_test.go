@@ -7,7 +7,7 @@ import (
 	"rcd/internal/testing/exfat"
 )
 
-// fetchAndWarn returns the warnings about spellings after a fetch.
+// fetchAndWarn runs a fetch and returns its spellingWarnings, one per line.
 func (r *run) fetchAndWarn(disturb ...func(*transfer)) string {
 	var done *transfer
 	r.fetch(append(disturb, func(t *transfer) { done = t })...)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// lockFile is the file in the staging directory that its user locks.
+	// lockFile is the file in the staging directory that a fetch locks while it uses the directory.
 	lockFile = "lock"
 	// lockPoll is how often a fetch retries that lock.
 	lockPoll = 100 * time.Millisecond
@@ -145,8 +145,9 @@ func (s *stage) seed(r *result) {
 	}
 }
 
-// demote turns a result's completed download, if any, into a partial one, which the next download
-// verifies by checksum.
+// demote turns a result's completed download in the staging directory, if any, into a partial
+// download. The next download then verifies the data by checksum, instead of skipping the file
+// because its size and time match.
 func (s *stage) demote(r *result) {
 	staged := s.of(r.JobID, r.Path)
 	if _, err := os.Lstat(filepath.Join(s.root.Name(), staged)); err != nil {
@@ -160,19 +161,20 @@ func (s *stage) demote(r *result) {
 		}
 		_ = dir.Close()
 	}
-	_ = s.root.RemoveAll(staged) // if the stage is not writable, the download reports that
+	_ = s.root.RemoveAll(staged) // if this fails, the download reports the unwritable directory
 }
 
-// finalList is the name of the file in which an interrupted fetch lists its downloads that were
-// final versions (see transfer.isFinal). The next fetch can reuse those without a checksum, so
-// losing the list only slows it down.
+// finalList is the name of a file in the staging directory. An interrupted fetch uses it to list
+// the downloads that the job could no longer change (see transfer.isFinal). The next fetch can
+// reuse those downloads without a checksum, so losing the list only slows it down.
 const finalList = "final"
 
 func (s *stage) saveFinalList(lines []string) {
 	_ = s.writeFile(finalList, []byte(strings.Join(lines, "\n")), 0o600)
 }
 
-// takeFinalList reads and deletes the list, which the next download makes obsolete.
+// takeFinalList returns the lines of the finalList file. It deletes the file, because the download
+// that follows makes the list obsolete.
 func (s *stage) takeFinalList() map[string]bool {
 	name, lines := path.Join(s.name, finalList), map[string]bool{}
 	if data, err := s.root.ReadFile(name); err == nil && s.root.Remove(name) == nil {

@@ -40,7 +40,9 @@ func TestAHardLinkInTheStageIsNotOverwritten(t *testing.T) {
 	p.has("log:job train.py:mine")
 }
 
-// The stage of a volume can hold the only copy of a checkpoint that is being replaced.
+// A fetch that is cleaning up must not delete files from a staging directory that the next fetch
+// has already locked. While a fetch replaces a volume's checkpoint, its staging directory can
+// contain the only copy of the old checkpoint (see discardDir).
 func TestAFetchThatEndsLeavesTheStageOfTheNextOneIntact(t *testing.T) {
 	root, err := os.OpenRoot(t.TempDir())
 	must(t, err)
@@ -48,7 +50,7 @@ func TestAFetchThatEndsLeavesTheStageOfTheNextOneIntact(t *testing.T) {
 	for round := range 4 {
 		first, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is still locked") })
 		must(t, err)
-		for i := range 200 { // deleting these takes long enough for the next fetch to interfere
+		for i := range 200 { // keeps first.close busy while the next fetch tries to lock
 			must(t, first.writeFile(fmt.Sprint(round, "-", i), nil, 0o600))
 		}
 		var closing sync.WaitGroup

@@ -53,18 +53,19 @@ type transfer struct {
 	absent     []string           // requested paths that matched no results
 	to         *destination
 	stage      *stage
-	hosts      *files.Transfers                 // open from the listing to the download; may be nil
+	hosts      *files.Transfers                 // shared by the listing and the download; may be nil
 	copy       func(context.Context, []*result) // pull, except in tests
 
 	endedMembers map[string]bool // the array members that finished before they were listed
 
 	// Only for a volume:
-	finishedAt time.Time               // of the job's last rank or member; valid if ended
+	finishedAt time.Time               // when the last rank or member finished; valid if ended
 	isNamed    func(local string) bool // see fileState.named
 	// replaced lists the earlier downloads that were moved to the trash to make way for a new
 	// version.
 	replaced []string
-	// sourceOf returns the ledger's source for a result that has just been delivered.
+	// sourceOf returns the record.Source to store for a result that has just been written or
+	// verified.
 	sourceOf func(*result) source
 
 	input    fetchplan.Input        // Results starts with t.results, in the same order
@@ -100,7 +101,8 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 		waited := false
 		t.stage, err = openStage(ctx, t.to.root, t.id, func() {
 			waited = true
-			// Release our transfer slot, because the other fetch may be waiting for it.
+			// Release this fetch's transfer slot on the host, because the fetch that holds the
+			// staging directory's lock may be waiting for a slot.
 			t.hosts.Close()
 			t.Note("waiting for another fetch of " + t.id)
 		})
@@ -118,7 +120,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	}
 	// Download and hash before locking the mirror record, so that submissions are not blocked.
 	t.fillStage(ctx, wanted)
-	// Do not occupy a transfer slot on the host while waiting for that lock.
+	// Do not occupy a transfer slot on the host while waiting for the mirror record's lock.
 	t.hosts.Close()
 	defer t.count()
 	if t.mirrors() {
@@ -142,9 +144,12 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	return nil
 }
 
-// fillStage downloads results into the stage and hashes them. A download skips staged files whose
-// size and time match, which proves nothing if the job could still write to them. So files that an
-// interrupted fetch has completed are verified by checksum, unless they were final versions.
+// fillStage downloads results into the staging directory and hashes them.
+//
+// An interrupted fetch may have left complete files there. A download would skip such a file if its
+// size and modification time match, but a running job can change a file without changing either.
+// fillStage therefore has those files verified by checksum, unless the job could no longer change
+// them when they were downloaded.
 func (t *transfer) fillStage(ctx context.Context, wanted []*result) {
 	if t.stage == nil { // nothing is wanted
 		return

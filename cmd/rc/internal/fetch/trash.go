@@ -31,7 +31,8 @@ const (
 	binTime = "20060102T150405Z"
 )
 
-// makeBin creates a bin in parent, unless *bin is already set.
+// makeBin creates a timestamped directory (a bin) in parent and stores its path in *bin. It does
+// nothing if *bin is already set.
 func (t *transfer) makeBin(bin *string, parent string) (err error) {
 	if *bin == "" {
 		*bin, err = newBin(t.to.root, parent, t.id)
@@ -39,7 +40,8 @@ func (t *transfer) makeBin(bin *string, parent string) (err error) {
 	return err
 }
 
-// moveToBin moves an entry into *bin. If that is "", it first creates a bin in parent.
+// moveToBin moves a file or directory into the bin at *bin, which it first creates in parent if
+// necessary; see makeBin.
 func (t *transfer) moveToBin(bin *string, parent, name string) error {
 	if err := t.makeBin(bin, parent); err != nil {
 		return err
@@ -83,7 +85,7 @@ func newBin(root *os.Root, parent, jobID string) (string, error) {
 func expireTrash(root *os.Root, now time.Time) {
 	for _, dir := range []string{worktree.RecordDir, trashDir} {
 		if info, err := root.Lstat(dir); err != nil || !info.IsDir() {
-			return // a link could lead to the user's files
+			return // following a symlink could delete the user's files
 		}
 	}
 	bins, _ := fs.ReadDir(root.FS(), trashDir)
@@ -95,9 +97,9 @@ func expireTrash(root *os.Root, now time.Time) {
 	}
 }
 
-// pruneTrash is called for a file that has just gone to the trash. It keeps that version and one
-// older version and deletes the rest, so that repeated downloads of a checkpoint cannot fill the
-// disk. It ignores errors, because bins expire anyway.
+// pruneTrash deletes old versions of a file that has just been moved to the trash, so that repeated
+// downloads of a checkpoint cannot fill the disk. It keeps the version that was just moved, and one
+// older version. It ignores errors, because the trash expires anyway.
 func (t *transfer) pruneTrash(name string) {
 	var older []string // newest first
 	bins, _ := fs.ReadDir(t.to.root.FS(), trashDir)
@@ -109,7 +111,8 @@ func (t *transfer) pruneTrash(name string) {
 	}
 	kept := 0
 	if t.Repeats {
-		// With --watch, keep the version from before the job instead of one from an earlier round.
+		// --watch can replace the file many times during one job. Keep the version that the user
+		// had before the job, rather than one of the job's intermediate versions.
 		isOfJob := func(bin string) bool {
 			_, id, _ := strings.Cut(path.Base(bin), "-")
 			return id == t.id || strings.HasPrefix(id, t.id+".")

@@ -7,10 +7,11 @@ import (
 	"rcd/cmd/rc/internal/fetchplan"
 )
 
-// This file decides when size and modification time prove that a local copy is current. They do not
-// always, because a job can change a file without changing either, for example through a memory
-// map. Without proof, the file is downloaded again and compared. The download starts from the local
-// copy, so an unchanged large file costs a checksum on both sides, but no transfer.
+// This file decides when a matching size and modification time prove that a local copy is current.
+// A match is not always proof, because a job can change a file without changing either value, for
+// example through a memory map. Without proof, the file is downloaded again and compared. That
+// download reuses the data of the local copy, so an unchanged large file costs a checksum on both
+// sides, but no transfer.
 
 // clockSkew is how far a host's clock may be behind that of the controllers.
 const clockSkew = time.Minute
@@ -21,40 +22,45 @@ type unverifiedCopy struct {
 	at    string
 }
 
-// hasEnded reports whether the job that wrote a result finished before it was listed.
+// hasEnded reports whether the job that wrote r had finished when this fetch listed its files.
 func (t *transfer) hasEnded(r *result) bool { return t.ended || t.endedMembers[r.JobID] }
 
 // isFinal reports whether this fetch reads a version of the result that its job can no longer change.
 func (t *transfer) isFinal(r *result) bool {
-	// A lost job may still be running, and its stored results come from rc save.
+	// A job that is marked as lost may still be running, and any results stored for it are only a
+	// snapshot from rc save.
 	if !t.hasEnded(r) || t.Saved || t.lost {
 		return false
 	}
-	// The API reports finish times in whole seconds, and many jobs save a checkpoint in their last
-	// second, so compare whole seconds.
+	// A volume's file that was modified after this job finished comes from another job. Compare
+	// whole seconds, because the API truncates finish times to seconds, and many jobs save a
+	// checkpoint in their last second.
 	writtenByLaterJob := t.fromVolume && r.Modified.Truncate(time.Second).After(t.finishedAt)
 	return !writtenByLaterJob
 }
 
-// trusts reports whether a local file with a result's size and time needs no comparison.
+// trusts reports whether a local file with the same size and modification time as r can be assumed
+// to have the same contents, without downloading r to compare them.
 func (t *transfer) trusts(r *result, local string) bool {
 	if r.Target != "" {
 		return true
 	}
 	last := t.ledger.get(t.to.absolute(local))
 	if t.fromVolume && last.Uploaded.Version == versionOf(r.Bytes, r.Modified) {
-		// The volume still has the uploaded version, because a job's first write changes the
-		// modification time, even through a memory map.
+		// The volume's file has the size and time with which rc uploaded it, so no job has changed
+		// it. A job's first write would have changed the modification time, even through a memory
+		// map.
 		return true
 	}
 	if last.Submit == t.to.submit {
-		// --watch compares only in its last round, to avoid rereading every checkpoint in every
-		// round.
+		// --watch compares contents only in its last fetch, after the job has finished. Otherwise,
+		// it would reread every checkpoint each time it polls.
 		willFetchAgain := t.Repeats && !t.hasEnded(r)
 		return last.Final || willFetchAgain
 	}
-	// Trust a volume's files that predate the job. Otherwise, every job's fetch would download all
-	// the files that earlier jobs have left there.
+	// Trust the copy of a volume's file that was last modified before this job was submitted.
+	// Otherwise, each job's fetch would download all the files that earlier jobs left in the
+	// volume.
 	predatesJob := r.Modified.Before(t.job.SubmittedAt.Add(-clockSkew))
 	return t.fromVolume && last.Final && predatesJob
 }
@@ -69,7 +75,7 @@ func (t *transfer) confirm(r *result) {
 	if local.Contents != r.contents {
 		return
 	}
-	// On failure, the file is deleted later with the stage.
+	// If this fails, the download is deleted later along with the staging directory.
 	_ = t.to.root.Remove(r.at)
 	r.state, r.at = r.unverified.state, r.unverified.at
 	t.ledger.put(t.to.absolute(r.at), t.recordOf(r, info, true))

@@ -109,7 +109,9 @@ func TestAnInterruptedFetchResumesOnlyWithFinalVersions(t *testing.T) {
 				t.failed = errors.New("cut off")
 			}
 		})
-		// A download would skip this file by its size and time.
+		// The interrupted fetch has left out/map in the staging directory, where a download would
+		// skip it because its size and time match. The file may be reused only if the job had
+		// ended.
 		r.fetch(func(next *transfer) {
 			download := next.copy
 			next.copy = func(ctx context.Context, wanted []*result) {
