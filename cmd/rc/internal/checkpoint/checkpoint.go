@@ -1,7 +1,8 @@
-// Package checkpoint classifies the files of an output volume by name and size. Weights are useless
-// without the small files beside them, such as config.json, so rc keeps those files together.
-// Reports, such as logs and plots, are independent of any checkpoint. All names are slash-separated
-// paths, of which only the last element matters.
+// Package checkpoint classifies the files of an output volume by name and size. A checkpoint
+// consists of model weights and the small files beside them, such as config.json. The weights are
+// useless without those files, so rc keeps them together. A report is a log, a table, a plot or a
+// metrics file, and belongs to no checkpoint. File names are slash-separated paths, and only the
+// last element affects the classification.
 package checkpoint
 
 import (
@@ -29,7 +30,8 @@ var (
 		".csv", ".tsv", ".jsonl", ".log", ".out", ".err", ".db", ".sqlite", ".sqlite3",
 		".png", ".jpg", ".jpeg", ".gif", ".svg", ".pdf", ".html", ".mp4", ".wav",
 	}
-	// reportWords identify a report only among the files with textExtensions.
+	// reportWords mark a file as a report if its name contains one of them and its extension is in
+	// textExtensions.
 	reportWords    = []string{"eval", "history", "log", "loss", "metric", "result", "score", "summary"}
 	textExtensions = []string{"", ".json", ".txt"}
 	// modelWords identify files that a model needs although they look like reports, such as
@@ -42,20 +44,23 @@ func HasModelExtension(name string) bool {
 	return slices.Contains(modelExtensions, strings.ToLower(path.Ext(name)))
 }
 
-// IsWeights reports whether a file has a model's extension, or is large without being a report.
+// IsWeights reports whether a file probably contains model weights: either it has a model
+// extension, or it is larger than SmallFile and IsReport is false for it.
 func IsWeights(name string, size int64) bool {
 	return HasModelExtension(name) || (size > SmallFile && !IsReport(name))
 }
 
 // shardNumber matches the numbering of Hugging Face, GGUF and TensorFlow shards, and of PyTorch's
-// distributed checkpoints. The five digits exclude separate models such as epoch-3-of-10.pt.
+// distributed checkpoints. It requires five digits so that it does not match a complete model such
+// as epoch-3-of-10.pt.
 var shardNumber = regexp.MustCompile(`\d{5}-of-\d{5,}|^__\d+_\d+\.distcp$`)
 
-// ShardSet returns a key that the shards of one model in one directory have in common, such as
-// model-00001-of-00002.safetensors and its siblings. It returns "" if the name is not a shard's.
+// ShardSet returns a key that is equal for all shards of one model in one directory, such as
+// model-00001-of-00002.safetensors and model-00002-of-00002.safetensors. It returns "" if the file
+// is not a model shard.
 func ShardSet(name string) string {
 	dir, base := path.Split(name)
-	isModel := HasModelExtension(base) || strings.HasPrefix(path.Ext(base), ".data-") // datasets have shards too
+	isModel := HasModelExtension(base) || strings.HasPrefix(path.Ext(base), ".data-") // excludes dataset shards
 	if !isModel || !shardNumber.MatchString(base) {
 		return ""
 	}

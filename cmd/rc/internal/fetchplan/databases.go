@@ -36,8 +36,8 @@ func DatabaseOf(name string) string {
 func (p *planner) journalsOf(database string) (names []string) {
 	for _, suffix := range dataJournals {
 		journal := p.local(database + suffix)
-		// In a volume, a file that has changed during the fetch or could not be deleted has the
-		// kind Other. It may still be a journal.
+		// When fetching a volume, the caller sets the kind to Other for a file that changed during
+		// the fetch or could not be deleted. Such a file may still be a journal.
 		mayBeJournal := p.Job.Volume && journal.Kind == Other
 		if mayBeJournal || (journal.Kind == File && journal.Size > 0) {
 			names = append(names, database+suffix)

@@ -17,8 +17,8 @@ type Input struct {
 	// its contents, and a database must precede its journals.
 	Results []Result
 	Deleted []string
-	// Leftovers is set only for Job.Volume. A directory must follow its contents, and a database must
-	// precede its journals.
+	// Leftovers lists the local entries that may be obsolete, and is set only if Job.Volume is
+	// true. A directory must follow its contents, and a database must precede its journals.
 	Leftovers []Leftover
 
 	// Local describes the local files. It can be incomplete: Make returns any paths that it still
@@ -42,8 +42,9 @@ type Input struct {
 
 	// Started contains the folders that an earlier plan of this fetch has begun to write in place.
 	Started map[string]bool
-	// Retaken contains the folders in which a repeated fetch of a finished job replaces another job's
-	// files. The job's deletions apply there again, or the folder would mix the two jobs.
+	// Retaken contains the folders in which a finished job's results, fetched a second time,
+	// replace files from another job. The fetched job's deletions are applied again in those
+	// folders, which would otherwise mix files from both jobs.
 	Retaken map[string]bool
 }
 
@@ -130,8 +131,8 @@ type Result struct {
 	SafeIgnore bool
 	// Named is set for a volume's file that the user requested by its path or directory.
 	Named bool
-	// Extends is set for a log that has only grown. It is the Contents of the local file, with
-	// which the new version begins.
+	// Extends is set for a log whose new version is the local file with more data appended. Its
+	// value is the local file's Contents fingerprint.
 	Extends string
 }
 
@@ -150,8 +151,8 @@ type Entry struct {
 	Login         bool // rc keeps its configuration or credentials at this path
 	Secret        bool // the name suggests credentials, as .env does
 	SuppliesRules bool // contains upload rules, like the target of a symlinked .rcignore
-	// Backup is set for a downloaded checkpoint file in a volume's local copy. Only a result that
-	// is Named, or that Extends the file, replaces it.
+	// Backup is set for a checkpoint file that was downloaded from a volume. A result replaces such
+	// a file only if Result.Named is set, or if Result.Extends shows that it only appends data.
 	Backup bool
 }
 

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// This file plans the deletions and displacements in the local copy of an output volume. Unlike
-// --mirror, it decides file by file, because the large files of a directory are usually missing.
+// This file plans which files to delete or move aside in the local copy of an output volume. It
+// decides file by file, not folder by folder as for --mirror, because a directory's large files
+// have usually not been downloaded.
 
 // Leftover is a local entry that may no longer belong in the copy of a volume.
 type Leftover struct {
@@ -15,8 +16,9 @@ type Leftover struct {
 	// differ for a copy under an alternative name, such as loss.volume.png. Source is "" for a
 	// directory.
 	Source string
-	// Gone is set if a complete listing of the volume lacks the entry. Otherwise it is a copy under
-	// an alternative name, which is obsolete once the result is in place.
+	// Gone is set if the entry is missing from a complete listing of the volume. If Gone is false,
+	// the entry is a copy under an alternative name, which becomes obsolete once the volume's file
+	// is written to its proper path.
 	Gone bool
 	// Named is set if the user has fetched the file by name.
 	Named bool
@@ -34,7 +36,9 @@ func (p *planner) planVolume() {
 		}
 		p.add("", p.planResult(i))
 	}
-	p.deleteLeftovers() // the results that are now in place supersede their other copies
+	// Run again, because a result that is written to its proper path makes copies such as
+	// loss.volume.png obsolete.
+	p.deleteLeftovers()
 }
 
 // deleteLeftovers plans the deletion of the leftovers that are obsolete, given the steps planned so
@@ -66,8 +70,8 @@ func (p *planner) deleteLeftovers() {
 	}
 }
 
-// isDisposable reports whether a file is only a convenience copy, as opposed to the user's backup
-// or work.
+// isDisposable reports whether a leftover is a small, unedited file that rc downloaded
+// automatically. Any other file may be the user's backup or own work.
 func (p *planner) isDisposable(l Leftover) bool { return !l.Named && p.isSmallDownload(l.Path) }
 
 // isSmallDownload reports whether a file is small, and unchanged since rc downloaded it.
@@ -76,10 +80,10 @@ func (p *planner) isSmallDownload(name string) bool {
 	return local.Contents != "" && local.Contents == p.Fetched[name].Contents && !local.Backup
 }
 
-// isStaleJournal reports whether to delete a journal that the volume no longer has. A journal
-// belongs to one version of its database. It is kept if an outdated local database is kept. It is
-// deleted if the database is current or about to be replaced, even if the user fetched the journal
-// by name.
+// isStaleJournal reports whether to delete a local SQLite journal that the volume no longer
+// contains. A journal is valid only for one version of its database, so it stays as long as the
+// outdated local database stays. If the local database is current or about to be replaced, the
+// journal is deleted, even if the user fetched it by name.
 func (p *planner) isStaleJournal(l Leftover) bool {
 	database := DatabaseOf(l.Path)
 	if p.local(database).Kind != File {
@@ -123,7 +127,8 @@ func (p *planner) displaceConflicts(r Result) {
 	}
 	for _, journal := range p.journalsOf(r.Name) {
 		_, replaceable := p.mayOverwrite(Result{Name: journal, Named: r.Named}, journal)
-		// A displaced database takes its journals along, because they may contain its latest data.
+		// If the database is displaced, displace its journals too, because they may contain its
+		// latest data.
 		stays := replaces && replaceable && p.written[journal]
 		if !stays && p.local(journal).Kind == File {
 			p.displace("", journal, SplitDatabase)

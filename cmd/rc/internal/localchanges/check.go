@@ -13,11 +13,11 @@ import (
 	"rcd/internal/worktree"
 )
 
-// Check is a comparison that runs in the background. Its caller can stop waiting for it, even if the
-// file system hangs.
+// Check is a background search for local changes in a volume's directory. Its caller can stop
+// waiting for it, even if the file system hangs.
 type Check struct {
 	ended      chan struct{}
-	listsFiles bool // whether to fill files
+	listsFiles bool // whether to collect the changed entries in the files field
 
 	mu    sync.Mutex // guards found and files
 	found Summary
@@ -36,13 +36,15 @@ type Summary struct {
 	Incomplete error
 }
 
-// screenBatch is the number of added entries that are checked for credentials together. Each batch
-// runs git, so small batches are slow. But an added entry is counted only after its batch has been
-// checked, so with one unlimited batch, a check that timed out would report no additions.
+// screenBatch is the number of added entries that are checked for credentials at a time. Each batch
+// runs git, so small batches are slow. The size is limited because entries are counted only after
+// their batch has been checked: with a single batch, a Check that timed out would report no
+// additions.
 const screenBatch = 20000
 
-// Start compares dir with a manifest, until ctx ends. It closes the manifest. project is the root of
-// the checkout, and source is the manifest.Header.Source of dir.
+// Start begins to compare dir with the manifest m in the background. The comparison stops early if
+// ctx ends, and closes m when it is done. project is the root of the checkout, and source
+// identifies this machine and dir in the format of manifest.Header.Source.
 func Start(ctx context.Context, m *manifest.Reader, project, dir, source string) *Check {
 	c := &Check{ended: make(chan struct{})}
 	go c.run(ctx, project, dir, func(report func(change)) error {

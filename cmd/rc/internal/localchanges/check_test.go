@@ -35,7 +35,8 @@ func script(t *testing.T, dir, commands string) {
 	}
 }
 
-// uploaded returns a directory and its manifest. "a-b" sorts before "a/x", but is walked after it.
+// uploaded creates a directory and the manifest that uploading it would write. The names "a-b" and
+// "a/x" test the ordering: "a-b" sorts first as a string, but a directory walk visits "a/x" first.
 func uploaded(t *testing.T, more ...string) (dir, file string) {
 	dir, file = t.TempDir(), filepath.Join(t.TempDir(), "manifest")
 	script(t, dir, "mkdir a z; printf cat | tee a/x a-b labels z/y "+strings.Join(more, " ")+"; ln -s labels link")

@@ -20,14 +20,14 @@ type change struct {
 	// Entry is the local entry. For a deleted entry, only Path is set, plus fs.ModeDir if it was a
 	// directory.
 	worktree.Entry
-	// added means that the manifest lacks the path. That is also true of credentials, which are never
-	// uploaded.
+	// added means that the path is not in the manifest. Credential files are never uploaded, so
+	// they also appear as added, and the caller must filter them out.
 	added bool
 }
 
-// compare calls report for each difference between dir and a manifest. source is the
-// manifest.Header.Source of dir. If compare returns an error, for example because ctx has ended, it
-// may have missed some changes.
+// compare calls report for each difference between dir and a manifest. source identifies this
+// machine and dir in the format of manifest.Header.Source. If compare returns an error, for example
+// because ctx has ended, it may have missed some changes.
 func compare(ctx context.Context, r *manifest.Reader, dir, source string, report func(change)) error {
 	if r.Since != 0 {
 		return reportNewer(ctx, dir, r.Since, report)
@@ -120,7 +120,7 @@ func walk(ctx context.Context, top, below string, visit func(worktree.Entry) err
 	if err != nil {
 		return err
 	}
-	defer func() { _ = dir.Close() }() // it was only read
+	defer func() { _ = dir.Close() }() // a close error does not matter after reading
 	names, err := dir.Readdirnames(-1)
 	if err != nil {
 		return err

@@ -22,9 +22,9 @@ func SendAdvice(tree *worktree.Tree, name string) string {
 	return AppendCommand(tree.Dir, sendLines(tree, name)...)
 }
 
-// IsLeft reports whether a submission leaves a path behind: the path is ignored, is below an
-// ignored path, or is a directory that contains only ignored data and placeholders, as with the
-// rule data/* and a tracked data/.keep.
+// IsLeft reports whether a submission omits a path from its upload. That is true of an ignored
+// path, and of anything below it. It is also true of a directory that contains only ignored data
+// and placeholders, such as data/ with the ignore rule data/* and a tracked data/.keep.
 func IsLeft(tree *worktree.Tree, name string) bool {
 	if onlyVolumes(tree, name) {
 		return false
@@ -43,7 +43,8 @@ func IsLeft(tree *worktree.Tree, name string) bool {
 	return slices.ContainsFunc(tree.Left, isDataBelow) && !slices.ContainsFunc(tree.Entries, isSentBelow)
 }
 
-// EnvironmentAdvice explains why a job lacks a Python environment in the project dir.
+// EnvironmentAdvice explains that a local Python environment is not uploaded, and suggests
+// alternatives. environment is its path in the project directory dir.
 func EnvironmentAdvice(dir, environment string) string {
 	return fmt.Sprintf("%q is a local Python environment, so it is not uploaded. ", environment) + textfmt.Steps(
 		"Run plain python, and install your packages with setup or --local-packages",

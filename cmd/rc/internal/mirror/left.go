@@ -22,11 +22,12 @@ type Left struct {
 	Path  string `json:"path"` // ends with a slash for a directory
 	Bytes int64  `json:"bytes"`
 	More  bool   `json:"more,omitempty"` // Bytes is a lower bound; see maxCounted
-	Line  string `json:"line"`           // the .rcignore line that includes the path, and others like it
+	Line  string `json:"line"`           // .rcignore line that would upload this path and similar ones
 }
 
-// LeftBehind returns a tree's ignored paths, largest first. It omits volumes, Python's byproducts,
-// and environments, which work only on the machine that built them.
+// LeftBehind returns a tree's ignored paths, largest first. It omits volumes, and Python byproducts
+// such as __pycache__. It also omits Python environments, because they work only on the machine
+// that built them.
 func LeftBehind(tree *worktree.Tree) (all []Left) {
 	for _, name := range tree.Left {
 		isByproduct := path.Base(name) == "__pycache__" || path.Base(name) == ".pytest_cache" || path.Ext(name) == ".egg-info"

@@ -8,8 +8,9 @@ import (
 	"rcd/internal/worktree"
 )
 
-// This file finds one .rcignore line for paths that belong together. Rules such as data/* and
-// *.jpg ignore a dataset file by file, and a line for each file would send only a part of it.
+// This file finds a single .rcignore line to suggest for uploading a group of related ignored
+// paths. Ignore rules such as data/* and *.jpg match a dataset's files one by one, and a line that
+// named one of those files would upload only part of the dataset.
 
 // leftGroups classifies the directories of a tree, to decide which ignored paths can share an
 // .rcignore line.
@@ -49,7 +50,7 @@ func markParents(set map[string]bool, name string) {
 	}
 }
 
-// highestWithout returns the highest directory above name that is not in a set, or "".
+// highestWithout returns the outermost directory above name that is not in set, or "".
 func highestWithout(set map[string]bool, name string) string {
 	for _, dir := range lineage(path.Dir(name)) {
 		if !set[dir] {
@@ -59,8 +60,8 @@ func highestWithout(set map[string]bool, name string) string {
 	return ""
 }
 
-// line returns an .rcignore line that includes an ignored path together with similar ones, or "" if
-// there is no such line. A directory's name must end with a slash.
+// line returns an .rcignore line that makes rc upload the ignored path name together with similar
+// paths, or "" if there is no such line. If name is a directory, it must end with a slash.
 func (g leftGroups) line(name string) string {
 	ext := path.Ext(name)
 	name = strings.TrimSuffix(name, "/")
@@ -81,7 +82,8 @@ func typeLine(dir, wildcard, ext string) string {
 	return "!" + worktree.Pattern(dir) + wildcard + strings.TrimPrefix(worktree.Pattern(ext), "/")
 }
 
-// shareLines sets the same Line on all paths that belong together.
+// shareLines finds the groups of paths in all that a single .rcignore line can cover, and sets each
+// member's Line to that line.
 func shareLines(tree *worktree.Tree, all []Left) {
 	groups := newLeftGroups(tree)
 	members := map[string][]*Left{}
@@ -100,8 +102,9 @@ func shareLines(tree *worktree.Tree, all []Left) {
 	}
 }
 
-// scatteredLine returns the line for an ignored file and the others of its type, if those are in
-// several directories that also contain tracked data. Otherwise it returns "".
+// scatteredLine returns an .rcignore line such as !/data/**/*.jpg, which covers the ignored file
+// name and the other files with its extension. It returns "" unless those files are spread over
+// several directories, in a tree that also contains tracked data.
 func scatteredLine(tree *worktree.Tree, name string) string {
 	if !slices.Contains(tree.Left, name) {
 		return ""

@@ -88,8 +88,8 @@ type Output struct {
 	Contents       string // from ContentsOf; "" for a directory
 	Size, Modified int64  // of the local file
 	Code           bool   // a non-ignored user file that the job only edited
-	// Final is set if Contents is the version that By had when it finished. Records written by rc 0.8
-	// lack it.
+	// Final is set if Contents is the version that the job By left when it finished, rather than
+	// one fetched while it was running. rc 0.8 does not set this field.
 	Final bool
 	// Outside is set for a copy that the user made outside the output directories.
 	Outside bool
@@ -105,8 +105,9 @@ func (o Output) IsAdopted() bool { return o.By.SubmittedMS == 0 }
 type sentFile struct {
 	Contents string
 	Stamp    worktree.Stamp // metadata when Contents was computed; zero forces a rehash
-	// Ignored is set if the file was ignored when it was uploaded, and also by Remove. Either way,
-	// a job's version of the file does not count as Output.Code.
+	// Ignored is set if the file was ignored when it was uploaded. Record.Remove also sets it for
+	// generated files. In both cases, a version that a job writes to this path counts as a
+	// generated file rather than as edited code (see Output.Code).
 	Ignored bool
 	First   int      // number of the first submission that included the file
 	Spans   [][2]int // inclusive ranges of the submissions that included this version
@@ -407,7 +408,9 @@ func (r *Record) DropFetched(by Job, changes map[string]time.Time) {
 		}
 		output, known := r.Outputs[name]
 		if output.By == by && !output.Final {
-			return false // a write through a memory map may not have changed the time
+			// The local copy may predate the job's last write, and a write through a memory map
+			// need not change the modification time.
+			return false
 		}
 		return known && output.Modified >= modified.Truncate(time.Microsecond).UnixNano() // Windows drops nanoseconds
 	})

@@ -25,8 +25,9 @@ type VolumeHost struct {
 	Local bool   // the host is this machine
 }
 
-// Advisor suggests volumes. Its methods return steps (see textfmt.Step), or "" if they have no advice.
-// The zero value assumes a single remote host and the default size limit.
+// Advisor suggests commands that create volumes. Its methods return text formatted as next steps
+// (see textfmt.Step), or "" if they have no advice. The zero value assumes a single remote host and
+// the default size limit.
 type Advisor struct {
 	// Host chooses the host for the files of a job, or for local files if jobID is "".
 	Host func(jobID string) VolumeHost
@@ -337,7 +338,7 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 	}
 	mount := a.command(root, names, owner, func(string) string { return readOnlyDir(source) })
 	ways := []string{label + mount, "Keep data on the host: " + a.command(root, names, host, noFlags)}
-	if !host.Local && isPersonal(root, source) { // other machines are unlikely to have it
+	if !host.Local && isPersonal(root, source) { // a shared disk is unlikely, so suggest it last
 		slices.Reverse(ways)
 	}
 	return textfmt.Steps(ways...)
@@ -345,7 +346,7 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 
 // isPersonal reports whether a local directory is in the user's home or beside the project at root.
 func isPersonal(root, dir string) bool {
-	// After an error, home is "" and contains no absolute path.
+	// After an error, home is "", which filepath.Rel rejects as a base for an absolute path.
 	home, _ := os.UserHomeDir()
 	return slices.ContainsFunc([]string{home, filepath.Dir(root)}, func(top string) bool {
 		relative, err := filepath.Rel(top, dir)
