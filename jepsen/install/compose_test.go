@@ -3,17 +3,20 @@ package install
 import (
 	"bufio"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"rcd/docs"
+	"rcd/wire"
 )
 
 // composed is the cluster of deploy/compose.yaml.
@@ -119,6 +122,21 @@ func (c *composed) ready() {
 	})
 }
 
+// checkRecovered fails unless the cluster is healthy, or its only serious problem is that the leader
+// keeps changing. That problem is correct if each disconnected controller happened to be the leader.
+func (c *composed) checkRecovered() error {
+	out, err := c.exec("c1", "rc", "status", "-o", "json")
+	var status wire.Status
+	if err == nil || json.Unmarshal([]byte(out), &status) != nil {
+		return err
+	}
+	serious := slices.DeleteFunc(status.Problems, wire.Problem.Minor)
+	if len(serious) == 1 && serious[0].Code == wire.ProblemElections {
+		return nil
+	}
+	return err
+}
+
 // secret returns a variable of the file .env.
 func (c *composed) secret(name string) string {
 	c.t.Helper()
@@ -190,10 +208,7 @@ func TestComposeClusterSurvivesTheLossOfEachNetwork(t *testing.T) {
 			t.Logf("without %s, another job ended after %v", service, time.Since(begun).Round(100*time.Millisecond))
 		}
 		run(t, "", "docker", "network", "connect", "--alias", service, network, id)
-		polling.NoError(t, "healthy cluster after the return of "+service, func() error {
-			_, err := c.exec("c1", "rc", "status")
-			return err
-		})
+		polling.NoError(t, "healthy cluster after the return of "+service, c.checkRecovered)
 	}
 
 	if _, err := c.exec("agent", "sh", "-c", ": > /var/lib/rc-agent/home/end"); err != nil {
