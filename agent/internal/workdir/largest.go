@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"rcd/internal/room"
 	"rcd/wire"
 )
 
@@ -23,13 +24,24 @@ const (
 type largest struct {
 	job     *wire.JobBytes // nil if no job is large enough to report
 	outside bool           // the files are outside the job's directory
+	free    int64          // the disk's free bytes when the search began
 	next    time.Time
+}
+
+// isOutgrown reports whether more has been written since the search than the job had then. The
+// result may then be far off, so a new search cannot wait for the end of the pause.
+func (l largest) isOutgrown(disk room.Disk) bool {
+	size := disk.Size.Bytes / largestShare
+	if l.job != nil {
+		size = l.job.Bytes
+	}
+	return l.free-disk.Free.Bytes > size
 }
 
 // findLargest returns the job whose directories use the most of the disk, whether it runs or has ended.
 func (r *relief) findLargest(ctx context.Context, last largest) largest {
 	began := time.Now()
-	if began.Before(last.next) {
+	if began.Before(last.next) && !last.isOutgrown(r.disk) {
 		return last
 	}
 	bytes := map[uint64]int64{}
@@ -40,7 +52,7 @@ func (r *relief) findLargest(ctx context.Context, last largest) largest {
 		}
 	}
 	delete(bytes, 0)
-	found := largest{job: r.largestOf(bytes)}
+	found := largest{job: r.largestOf(bytes), free: r.disk.Free.Bytes}
 	if r.WrittenOutside != nil {
 		if job := r.largestOf(r.WrittenOutside(r.disk.Device)); job != nil && (found.job == nil || job.Bytes > found.job.Bytes) {
 			found.job, found.outside = job, true
