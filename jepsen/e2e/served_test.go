@@ -122,6 +122,9 @@ func TestJobsWaitForTheFilesOfAHostThatIsOff(t *testing.T) {
 	c.MustRC("drain", "box", "--detach")
 	c.MustRC("requeue", patient)
 	c.MustRC("requeue", hasty)
+	// Until the jobs have stopped, rc drain would also name them as what it is waiting for.
+	c.waitJob(patient, "queued")
+	c.waitJob(hasty, "queued")
 	owner := c.job(patient).Submitter
 	c.says(t, 0, []string{owner + "'s job " + patient, owner + "'s job " + hasty}, "drain", "box")
 	c.PowerOff(c.Agent)
