@@ -2,12 +2,14 @@ package fetch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"rcd/cmd/rc/internal/mirror"
@@ -53,6 +55,18 @@ func newDestination(ctx context.Context, root *os.Root, ledger *ledger, mountPoi
 func (d *destination) exists(local string) bool {
 	_, err := d.root.Lstat(local)
 	return err == nil
+}
+
+// isMissing is the opposite of exists, except that both are false after an I/O error. Use it where
+// a wrong answer would delete or overwrite a file.
+func (d *destination) isMissing(local string) bool {
+	_, err := d.root.Lstat(local)
+	return meansMissing(err)
+}
+
+// meansMissing reports whether an error proves that a path does not exist.
+func meansMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
 func stampsOf(r *result, local fs.FileInfo) string {

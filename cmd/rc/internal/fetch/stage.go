@@ -185,26 +185,27 @@ func (s *stage) takeFinalList() map[string]bool {
 	return lines
 }
 
-// hasFiles reports whether the stage contains downloaded data from which a later fetch could
-// resume.
-func (s *stage) hasFiles() (found bool) {
-	_ = fs.WalkDir(s.root.FS(), s.name, func(name string, e fs.DirEntry, err error) error {
+// mayHaveFiles reports whether the stage contains data that a later fetch could use. It also
+// returns true if the stage cannot be read.
+func (s *stage) mayHaveFiles() (found bool) {
+	err := fs.WalkDir(s.root.FS(), s.name, func(name string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() || path.Dir(name) == s.name {
-			return nil
+			return err
 		}
-		if info, err := e.Info(); err == nil && info.Size() > 0 {
+		info, err := e.Info()
+		if err == nil && info.Size() > 0 {
 			found = true
 			return fs.SkipAll
 		}
-		return nil
+		return err
 	})
-	return found
+	return found || err != nil
 }
 
 // close unlocks and deletes the stage. If more results remain to be fetched, a stage that contains
 // downloads is left for the next fetch.
 func (s *stage) close(more bool) {
-	if more && s.hasFiles() {
+	if more && s.mayHaveFiles() {
 		_ = s.lock.Close()
 		return
 	}

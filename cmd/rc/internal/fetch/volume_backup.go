@@ -56,7 +56,7 @@ func (t *transfer) isPrecious(r *result, local string) bool {
 // moved them away.
 func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	losesNothing := r.appended || step.Replaces == fetchplan.New || step.Replaces == fetchplan.Identical
-	if losesNothing || !t.isPrecious(r, step.To) || !t.to.exists(step.To) {
+	if losesNothing || !t.isPrecious(r, step.To) || t.to.isMissing(step.To) {
 		return nil
 	}
 	if err := t.moveToBin(&t.report.Trash, trashDir, step.To); err != nil {

@@ -50,9 +50,9 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 	if err != nil {
 		return nil, t.cannotWrite(t.to.root.Name(), err)
 	}
-	unlock = func() { lock.close(t.to.exists(journalFile)) }
+	unlock = func() { lock.close(!t.to.isMissing(journalFile)) }
 	clear(t.ledger.known)
-	if t.to.exists(journalFile) {
+	if !t.to.isMissing(journalFile) {
 		if err := t.undoRenames(); err != nil {
 			unlock()
 			return nil, err
@@ -70,7 +70,7 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 // replaced checkpoint would look like the user's own changes. It returns a warning for the user if
 // it has restored files.
 func UndoInterruptedFetch(ctx context.Context, project string) (warning string, err error) {
-	if _, err := os.Lstat(filepath.Join(project, journalFile)); err != nil {
+	if _, err := os.Lstat(filepath.Join(project, journalFile)); meansMissing(err) {
 		return "", nil
 	}
 	root, err := os.OpenRoot(realpath.Of(project))
@@ -305,12 +305,15 @@ func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]recor
 	t.report.Written = slices.DeleteFunc(t.report.Written, func(name string) bool { return undone[name] })
 }
 
-// undoRenames reverses the journal's completed renames, and then deletes the journal. It skips any
-// file whose contents have changed since the journal was written.
+// undoRenames reverses the journal's completed renames, and then deletes the journal. After an
+// error it keeps the journal, so that the next fetch can finish.
 func (t *volumeTransfer) undoRenames() error {
+	cannotRestore := func(err error) error {
+		return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again", err)
+	}
 	data, err := t.to.root.ReadFile(journalFile)
 	if err != nil {
-		return err
+		return cannotRestore(err)
 	}
 	var journal []rename
 	if json.Unmarshal(data, &journal) != nil {
@@ -318,24 +321,41 @@ func (t *volumeTransfer) undoRenames() error {
 	}
 	clear(t.to.dirs)
 	for _, m := range slices.Backward(journal) {
-		from, to := string(m.From), string(m.To)
-		if !t.mayRestore(from) || t.to.exists(from) {
-			continue
+		if err := t.undoRename(m); err != nil {
+			return cannotRestore(err)
 		}
-		if contents, err := t.to.contentsOf(to); err != nil || contents != m.Contents {
-			continue
-		}
-		err := t.to.makeDirectories(path.Dir(from))
-		if err == nil {
-			err = t.to.move(to, from)
-		}
-		if err != nil {
-			return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again", err)
-		}
-		t.ledger.refreshChangeTime(t.to.absolute(from))
 	}
 	t.ledger.save()
 	return t.to.root.Remove(journalFile)
+}
+
+// undoRename moves a file back. It does nothing if the rename never happened, or if the file has
+// changed since the journal was written.
+func (t *volumeTransfer) undoRename(m rename) error {
+	from, to := string(m.From), string(m.To)
+	if !t.mayRestore(from) {
+		return nil
+	}
+	if _, err := t.to.root.Lstat(from); !meansMissing(err) {
+		return err // nil if the path is occupied
+	}
+	contents, err := t.to.contentsOf(to)
+	switch {
+	case meansMissing(err), errors.Is(err, fs.ErrInvalid): // gone, or neither a file nor a link
+		return nil
+	case err != nil:
+		return err
+	case contents != m.Contents:
+		return nil
+	}
+	if err := t.to.makeDirectories(path.Dir(from)); err != nil {
+		return err
+	}
+	if err := t.to.move(to, from); err != nil {
+		return err
+	}
+	t.ledger.refreshChangeTime(t.to.absolute(from))
+	return nil
 }
 
 // refreshChangeTime records the current ctime of the weights at an absolute path, so that the next

@@ -1,0 +1,86 @@
+package fetch
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// withMode calls f while the file or directory at name has the given permissions. They apply to the
+// calling goroutine even if the test runs as root.
+func withMode(t *testing.T, name string, mode fs.FileMode, f func()) {
+	t.Helper()
+	before, err := os.Stat(name)
+	must(t, err)
+	must(t, os.Chmod(name, mode))
+	defer func() { _ = os.Chmod(name, before.Mode()) }() // the caller notices if f has deleted it
+
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	header, all := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
+	must(t, unix.Capget(&header, &all[0]))
+	ordinary := all
+	ordinary[0].Effective &^= 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_DAC_READ_SEARCH
+	must(t, unix.Capset(&header, &ordinary[0]))
+	defer func() { must(t, unix.Capset(&header, &all[0])) }()
+	f()
+}
+
+// Permission errors stand in for any temporary I/O error, such as one from a network file system.
+func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
+	const listOnly, searchOnly = 0o400, 0o100
+	for title, fault := range map[string]struct {
+		pattern string
+		mode    fs.FileMode
+	}{
+		"the journal":             {journalFile, 0},
+		"the journal's directory": {path.Dir(journalFile), listOnly},
+		"the journal's listing":   {path.Dir(journalFile), searchOnly},
+		"an old file":             {trashDir + "/*/out/m/model.pt", 0},
+		"a new file":              {"out/m/config.json", 0},
+		"the checkpoint":          {"out/m", listOnly},
+	} {
+		t.Run(title, func(t *testing.T) {
+			v := newOutputVolume(t)
+			v.train("1", "m/config.json", "m/model.pt")
+			v.fetch()
+			v.train("2", "m/config.json", "m/model.pt")
+			v.crashAt("out/m/config.json")
+
+			names, err := filepath.Glob(filepath.Join(v.dir, fault.pattern))
+			if len(names) != 1 {
+				t.Fatalf("%s matches %q (%v), want one path", fault.pattern, names, err)
+			}
+			withMode(t, names[0], fault.mode, func() {
+				if _, err := UndoInterruptedFetch(t.Context(), v.dir); err == nil {
+					t.Error("undoing the fetch ignored the error")
+				}
+			})
+			_, err = UndoInterruptedFetch(t.Context(), v.dir)
+			must(t, err)
+			v.wantIn("out/m", "config.json=1 model.pt=1")
+		})
+	}
+}
+
+func TestAStageThatCannotBeReadIsKept(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer func() { _ = root.Close() }()
+	s, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is locked") })
+	must(t, err)
+	must(t, root.Mkdir(s.of("j-1", ""), 0o700))
+	must(t, root.WriteFile(s.of("j-1", "model.pt"), []byte("weights"), 0o600))
+	for _, mode := range []fs.FileMode{0, 0o400} {
+		withMode(t, filepath.Join(root.Name(), s.of("j-1", "")), mode, func() {
+			if !s.mayHaveFiles() {
+				t.Errorf("with mode %#o, the stage counts as empty", mode)
+			}
+		})
+	}
+}
