@@ -38,7 +38,10 @@ type busyUpgrade struct {
 	array    string
 	log      string // the file with the output of the attached training
 
-	syncing sync.Mutex // pauses the short runs, because rc refuses to submit while it syncs their volume
+	// pause stops the short runs. rc refuses to submit while it syncs their volume, and in versions
+	// up to 0.9.0, a fetch that is ending can delete the files of one that has just begun.
+	pause       sync.Mutex
+	isClientNew bool // whether clientDir has the new rc
 }
 
 const (
@@ -89,7 +92,10 @@ func TestABusyClusterWithVolumesIsUpgradedAsTheManualSays(t *testing.T) {
 			u.waitPrinted(name+":gpu0", "devices", "--select", fmt.Sprint(model.ProtocolLabel, "=", wire.AgentProtocol))
 			u.doctor(host)
 			if host == u.Hosts[len(u.Hosts)-1] {
+				u.pause.Lock() // waits for the last short run of the old rc
 				u.installClient(bin)
+				u.pause.Unlock()
+				u.isClientNew = true
 			}
 			u.stage(name+" is upgraded", followers[0], leader)
 		}
@@ -240,9 +246,9 @@ func (u *busyUpgrade) startShortRuns() (stop func()) {
 		for i := 0; ctx.Err() == nil; i++ {
 			name := fmt.Sprint("loop", i)
 			names = append(names, name)
-			u.syncing.Lock()
+			u.pause.Lock()
 			out, err := u.installed.try(shortRun(name, []string{"box", "far"}[i%2]))
-			u.syncing.Unlock()
+			u.pause.Unlock()
 			if err != nil {
 				u.t.Errorf("%s: %v\n%s", name, err, out)
 			}
@@ -274,10 +280,12 @@ func (u *busyUpgrade) works(user colleague, script, pattern string) {
 func (u *busyUpgrade) stage(step string, upgraded, last *Node) {
 	u.WaitHosts()
 	u.t.Log("---", step, "and the old rc runs")
-	u.useProject(u.oldRC, u.updateWithOldRC)
+	u.updateDataset(u.oldRC, u.updateWithOldRC)
+	u.useProject(u.oldRC, false)
 	u.administer(u.before, upgraded)
 	u.t.Log("---", step, "and the new rc runs")
-	u.useProject(u.newRC, u.updateWithNewRC)
+	u.updateDataset(u.newRC, u.updateWithNewRC)
+	u.useProject(u.newRC, u.isClientNew)
 	u.administer(u.Cluster, last)
 
 	u.round++
@@ -288,8 +296,8 @@ func (u *busyUpgrade) stage(step string, upgraded, last *Node) {
 	u.sameTables(step)
 }
 
-// useProject edits the dataset, applies the edit with update, and downloads the training's checkpoints.
-func (u *busyUpgrade) useProject(user colleague, update func()) {
+// updateDataset edits the dataset, and applies the edit with update.
+func (u *busyUpgrade) updateDataset(user colleague, update func()) {
 	u.works(user, "rc status", "")
 	u.works(user, "rc hosts", `(?s)box.*far`)
 	u.works(user, "rc volume list", `data +ro +box +ready.*\ndata +ro +far +ready.*\nout +outputs +box +ready`)
@@ -298,6 +306,15 @@ func (u *busyUpgrade) useProject(user colleague, update func()) {
 	user.must(fmt.Sprintf("echo %d >data/labels/version", u.version))
 	update()
 	touch(u.t, filepath.Join(u.shared, "versions", strconv.Itoa(u.version)))
+}
+
+// useProject runs a job on each host, and downloads the training's checkpoints. The short runs
+// continue meanwhile only if overlap is true.
+func (u *busyUpgrade) useProject(user colleague, overlap bool) {
+	if !overlap {
+		u.pause.Lock()
+		defer u.pause.Unlock()
+	}
 	for _, host := range []string{"box", "far"} {
 		name := fmt.Sprint(host, u.version)
 		u.started = append(u.started, name)
@@ -313,8 +330,8 @@ func (u *busyUpgrade) useProject(user colleague, update func()) {
 const syncData = "rc volume sync data --yes"
 
 func (u *busyUpgrade) syncDataset(user colleague) {
-	u.syncing.Lock()
-	defer u.syncing.Unlock()
+	u.pause.Lock()
+	defer u.pause.Unlock()
 	u.works(user, syncData, "up to date")
 	u.synced = true
 }
@@ -338,8 +355,8 @@ func (u *busyUpgrade) updateWithNewRC() {
 		byHand := u.newRC.says(125, syncData, `too old for rc volume sync.*: (rc cp .*)`)
 		u.works(u.newRC, strings.ReplaceAll(byHand, "FILE", "labels/version"), "")
 	default: // the old rc has overwritten a file that the manifest lists
-		u.syncing.Lock()
-		defer u.syncing.Unlock()
+		u.pause.Lock()
+		defer u.pause.Unlock()
 		force := u.newRC.says(125, syncData, `another command changed.*: (rc volume sync data --force)`)
 		u.works(u.newRC, force+" --yes", "up to date")
 	}
