@@ -57,8 +57,8 @@ func (d *destination) exists(local string) bool {
 	return err == nil
 }
 
-// isMissing is the opposite of exists, except that both are false after an I/O error. Use it where
-// a wrong answer would delete or overwrite a file.
+// isMissing reports whether local is known not to exist. Unlike !exists, it returns false after an
+// I/O error, so use it where a wrong answer would delete or overwrite a file.
 func (d *destination) isMissing(local string) bool {
 	_, err := d.root.Lstat(local)
 	return meansMissing(err)

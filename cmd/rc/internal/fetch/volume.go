@@ -245,7 +245,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		return nil
 	}
 	clear(t.ledger.known)
-	if !t.to.isMissing(journalFile) {
+	if t.to.exists(journalFile) {
 		unlock, err := t.lockInstall(ctx)
 		if err != nil {
 			return err

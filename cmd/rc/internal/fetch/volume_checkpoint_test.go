@@ -481,6 +481,25 @@ func TestACrashBetweenRenamesNeverMixesRunsAndIsUndone(t *testing.T) {
 	}
 }
 
+func TestACrashDuringAMoveToAnotherFileSystemIsUndone(t *testing.T) {
+	v := retrained(t)
+	v.crashAt("out/m/config.json")
+	// Such a move copies the file, and then deletes the original.
+	v.write(path.Join("."+volumeMark+partSuffix, volumeMark, "out/m/config.json"), v.read("out/m", "config.json"))
+	v.takeChanges()
+	v.wantIn("out/m", "config.json=1 loss.csv=1 model.pt=1 vae/model.pt=1")
+}
+
+func TestACrashAndALostLedgerLeaveAWarningAboutTheOldFiles(t *testing.T) {
+	v := retrained(t)
+	v.crashAt("out/m/config.json")
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	want := `did not restore that file from "` + trashDir
+	if got := v.takeChanges().Warning; !strings.Contains(got, want) {
+		t.Errorf("got the warning %q, want one with %q", got, want)
+	}
+}
+
 func TestAJournalFromARepositoryWritesNothing(t *testing.T) {
 	v := newOutputVolume(t)
 	v.write("out/script", "x")

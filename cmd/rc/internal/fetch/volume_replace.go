@@ -70,7 +70,9 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 // replaced checkpoint would look like the user's own changes. It returns a warning for the user if
 // it has restored files.
 func UndoInterruptedFetch(ctx context.Context, project string) (warning string, err error) {
-	if _, err := os.Lstat(filepath.Join(project, journalFile)); meansMissing(err) {
+	// In a shared checkout, a permission error means that the staging directory is another user's.
+	_, err = os.Lstat(filepath.Join(project, path.Dir(journalFile)))
+	if meansMissing(err) || errors.Is(err, fs.ErrPermission) {
 		return "", nil
 	}
 	root, err := os.OpenRoot(realpath.Of(project))
@@ -191,6 +193,9 @@ func (t *volumeTransfer) install(plan fetchplan.Plan) error {
 			err = cmp.Or(t.failed, errors.New("a file of a checkpoint could not be put in place; fetch again"))
 		}
 	}
+	if err == nil {
+		err = t.to.root.Remove(journalFile)
+	}
 	if err != nil {
 		t.retract(change.steps, before)
 		return errors.Join(err, t.undoRenames())
@@ -199,7 +204,7 @@ func (t *volumeTransfer) install(plan fetchplan.Plan) error {
 		t.forget(name)
 	}
 	t.replaced = append(t.replaced, change.trashed...)
-	return t.to.root.Remove(journalFile)
+	return nil
 }
 
 // planReplacement finds the writes in a plan that belong to checkpoints, and the old files that
@@ -309,7 +314,8 @@ func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]recor
 // error it keeps the journal, so that the next fetch can finish.
 func (t *volumeTransfer) undoRenames() error {
 	cannotRestore := func(err error) error {
-		return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again", err)
+		return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again, "+
+			"or delete %q to leave the files as they are", err, t.to.absolute(journalFile))
 	}
 	data, err := t.to.root.ReadFile(journalFile)
 	if err != nil {
@@ -334,10 +340,20 @@ func (t *volumeTransfer) undoRenames() error {
 func (t *volumeTransfer) undoRename(m rename) error {
 	from, to := string(m.From), string(m.To)
 	if !t.mayRestore(from) {
+		if t.to.exists(to) && !t.to.exists(from) {
+			t.warn("rc has no record of %q, so it did not restore that file from %q", from, to)
+		}
 		return nil
 	}
-	if _, err := t.to.root.Lstat(from); !meansMissing(err) {
-		return err // nil if the path is occupied
+	_, err := t.to.root.Lstat(from)
+	if err != nil && !meansMissing(err) {
+		return err
+	}
+	// A staged file can exist even though it was installed: a move to another file system was
+	// interrupted after the copy, or a later fetch has downloaded the file again.
+	isOccupied := err == nil
+	if isOccupied && !isStaged(from) {
+		return nil
 	}
 	contents, err := t.to.contentsOf(to)
 	switch {
@@ -347,6 +363,8 @@ func (t *volumeTransfer) undoRename(m rename) error {
 		return err
 	case contents != m.Contents:
 		return nil
+	case isOccupied:
+		return t.to.root.Remove(to)
 	}
 	if err := t.to.makeDirectories(path.Dir(from)); err != nil {
 		return err
@@ -377,11 +395,15 @@ func (l *ledger) refreshChangeTime(local string) {
 // must be in a staging directory, or belong to a file that rc has transferred. A cloned repository
 // can contain a forged journal, which must not be able to direct writes anywhere else.
 func (t *volumeTransfer) mayRestore(name string) bool {
-	top, _, _ := strings.Cut(name, "/")
-	isStaged := top == "."+volumeMark+partSuffix || top == "."+largeStage+partSuffix
 	isClean := fs.ValidPath(strings.ToValidUTF8(name, "?")) && !strings.Contains(name, `..\`)
-	if !isClean || isStaged {
+	if !isClean || isStaged(name) {
 		return isClean
 	}
 	return refusal(name) == "" && t.ledger.get(t.to.absolute(name)) != record{}
+}
+
+// isStaged reports whether name is in a staging directory for downloads from a volume.
+func isStaged(name string) bool {
+	top, _, _ := strings.Cut(name, "/")
+	return top == "."+volumeMark+partSuffix || top == "."+largeStage+partSuffix
 }

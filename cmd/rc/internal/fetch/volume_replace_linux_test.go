@@ -68,6 +68,15 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 	}
 }
 
+func TestAnotherUsersStageIsNoError(t *testing.T) {
+	v := retrained(t)
+	v.crashAt("out/m/config.json")
+	withMode(t, filepath.Join(v.dir, "."+installStage+partSuffix), 0, func() {
+		_, err := UndoInterruptedFetch(t.Context(), v.dir)
+		must(t, err)
+	})
+}
+
 func TestAStageThatCannotBeReadIsKept(t *testing.T) {
 	root, err := os.OpenRoot(t.TempDir())
 	must(t, err)
