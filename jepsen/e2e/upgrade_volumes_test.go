@@ -38,8 +38,8 @@ type busyUpgrade struct {
 	array    string
 	log      string // the file with the output of the attached training
 
-	// pause stops the short runs. rc refuses to submit while it syncs their volume, and in versions
-	// up to 0.9.0, a fetch that is ending can delete the files of one that has just begun.
+	// Holding pause suspends the short runs. rc refuses to submit while it syncs their volume, and in
+	// versions up to 0.9.0, a finishing fetch can delete another's staging directory.
 	pause       sync.Mutex
 	isClientNew bool // whether clientDir has the new rc
 }
@@ -92,9 +92,7 @@ func TestABusyClusterWithVolumesIsUpgradedAsTheManualSays(t *testing.T) {
 			u.waitPrinted(name+":gpu0", "devices", "--select", fmt.Sprint(model.ProtocolLabel, "=", wire.AgentProtocol))
 			u.doctor(host)
 			if host == u.Hosts[len(u.Hosts)-1] {
-				u.pause.Lock() // waits for the last short run of the old rc
 				u.installClient(bin)
-				u.pause.Unlock()
 				u.isClientNew = true
 			}
 			u.stage(name+" is upgraded", followers[0], leader)
@@ -156,6 +154,8 @@ func startBusyUpgrade(t *testing.T, old Binaries) *busyUpgrade {
 }
 
 func (u *busyUpgrade) installClient(b Binaries) {
+	u.pause.Lock() // waits for the last short run of the previous rc
+	defer u.pause.Unlock()
 	if err := exe.Copy(b.RC, filepath.Join(u.clientDir, "rc")); err != nil {
 		u.t.Fatal(err)
 	}
