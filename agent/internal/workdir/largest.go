@@ -28,8 +28,8 @@ type largest struct {
 	next    time.Time
 }
 
-// isOutgrown reports whether more has been written since the search than the job had then. The
-// result may then be far off, so a new search cannot wait for the end of the pause.
+// isOutgrown reports whether free space has dropped since the search by more than the size of the
+// job that it found. The result may then be far off, so a new search must not wait for the pause.
 func (l largest) isOutgrown(disk room.Disk) bool {
 	size := disk.Size.Bytes / largestShare
 	if l.job != nil {
