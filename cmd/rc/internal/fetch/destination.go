@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"path"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -67,6 +68,16 @@ func (d *destination) isMissing(local string) bool {
 // meansMissing reports whether an error proves that a path does not exist.
 func meansMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
+// obstacleTo returns the outermost link or file among dir and its parents, or "" if there is none.
+func (d *destination) obstacleTo(dir string) (found string) {
+	for name := dir; name != path.Dir(name); name = path.Dir(name) {
+		if info, err := d.root.Lstat(name); err == nil && !info.IsDir() {
+			found = name
+		}
+	}
+	return found
 }
 
 func stampsOf(r *result, local fs.FileInfo) string {

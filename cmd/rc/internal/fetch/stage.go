@@ -188,8 +188,9 @@ func (s *stage) takeFinalList() map[string]bool {
 // mayHaveFiles reports whether the stage contains data that a later fetch could use. It also
 // returns true if the stage cannot be read.
 func (s *stage) mayHaveFiles() (found bool) {
-	err := fs.WalkDir(s.root.FS(), s.name, func(name string, e fs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() || path.Dir(name) == s.name {
+	top := filepath.Join(s.root.Name(), s.name)
+	err := filepath.WalkDir(top, func(name string, e fs.DirEntry, err error) error {
+		if err != nil || !e.Type().IsRegular() || filepath.Dir(name) == top {
 			return err
 		}
 		info, err := e.Info()

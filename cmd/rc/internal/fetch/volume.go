@@ -232,7 +232,9 @@ func (t *volumeTransfer) open(ctx context.Context) (v *files.Volume, widened boo
 
 // update brings the local copy up to date with a listing of the volume.
 func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error {
-	if obstacle := t.obstacle(); obstacle != "" {
+	// With a file or symlink at or above the mount point, the planner would save the whole volume
+	// under an alternative name, and the next submission would upload it.
+	if obstacle := t.to.obstacleTo(t.volume.Path); obstacle != "" {
 		if len(listed) == 0 {
 			return nil
 		}
@@ -322,18 +324,6 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 	}
 	slices.Sort(t.report.Deleted)
 	return t.failed
-}
-
-// obstacle returns a local file or symlink at or above the mount point, or "". Given such an entry,
-// the planner would save the whole volume under an alternative name, and the next submission would
-// upload it.
-func (t *volumeTransfer) obstacle() (found string) {
-	for name := t.volume.Path; name != "."; name = path.Dir(name) {
-		if info, err := t.to.root.Lstat(name); err == nil && !info.IsDir() {
-			found = name
-		}
-	}
-	return found
 }
 
 func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {

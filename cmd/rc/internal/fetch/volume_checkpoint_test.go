@@ -490,6 +490,17 @@ func TestACrashDuringAMoveToAnotherFileSystemIsUndone(t *testing.T) {
 	v.wantIn("out/m", "config.json=1 loss.csv=1 model.pt=1 vae/model.pt=1")
 }
 
+func TestUndoingAReplacementFollowsNoLink(t *testing.T) {
+	v := retrained(t)
+	v.crashAt("out/m/config.json")
+	must(t, os.Rename(filepath.Join(v.dir, "out/m"), filepath.Join(v.dir, "out/mine")))
+	must(t, os.Symlink("mine", filepath.Join(v.dir, "out/m")))
+	v.takeChanges()
+	if got := v.read("out/mine", "config.json"); got != "2" {
+		t.Errorf("the link's target has the version %q, want 2", got)
+	}
+}
+
 func TestACrashAndALostLedgerLeaveAWarningAboutTheOldFiles(t *testing.T) {
 	v := retrained(t)
 	v.crashAt("out/m/config.json")

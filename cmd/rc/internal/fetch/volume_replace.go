@@ -57,7 +57,7 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 			unlock()
 			return nil, err
 		}
-		t.warn("an earlier fetch was interrupted while it replaced a checkpoint, so rc restored the previous files")
+		t.warn("an earlier fetch was interrupted while it replaced a checkpoint, so rc undid the replacement")
 	}
 	// Without a journal, these files are left over from a completed replacement. If they cannot be
 	// deleted, moveAway reports those that are in its way.
@@ -335,10 +335,12 @@ func (t *volumeTransfer) undoRenames() error {
 	return t.to.root.Remove(journalFile)
 }
 
-// undoRename moves a file back. It does nothing if the rename never happened, or if the file has
-// changed since the journal was written.
+// undoRename moves a file back, unless it has changed since the journal was written.
 func (t *volumeTransfer) undoRename(m rename) error {
 	from, to := string(m.From), string(m.To)
+	if t.to.obstacleTo(path.Dir(to)) != "" {
+		return nil // rc never writes through a link, so this file is the user's
+	}
 	if !t.mayRestore(from) {
 		if t.to.exists(to) && !t.to.exists(from) {
 			t.warn("rc has no record of %q, so it did not restore that file from %q", from, to)
@@ -349,8 +351,9 @@ func (t *volumeTransfer) undoRename(m rename) error {
 	if err != nil && !meansMissing(err) {
 		return err
 	}
-	// A staged file can exist even though it was installed: a move to another file system was
-	// interrupted after the copy, or a later fetch has downloaded the file again.
+	// If from exists, the rename normally never happened. A staged file, however, can exist even
+	// though it was installed: a move to another file system was interrupted after the copy, or a
+	// later fetch has downloaded the file again. The installed copy is then deleted.
 	isOccupied := err == nil
 	if isOccupied && !isStaged(from) {
 		return nil

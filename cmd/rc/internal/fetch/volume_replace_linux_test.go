@@ -77,6 +77,19 @@ func TestAnotherUsersStageIsNoError(t *testing.T) {
 	})
 }
 
+func TestAnEmptyStageIsDeletedEvenIfANameIsNotUTF8(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer func() { _ = root.Close() }()
+	s, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is locked") })
+	must(t, err)
+	must(t, root.MkdirAll(s.of("j-1", "caf\xe9"), 0o700))
+	s.close(true)
+	if _, err := root.Lstat(s.name); err == nil {
+		t.Error("the stage was left behind")
+	}
+}
+
 func TestAStageThatCannotBeReadIsKept(t *testing.T) {
 	root, err := os.OpenRoot(t.TempDir())
 	must(t, err)
