@@ -39,7 +39,7 @@ type busyUpgrade struct {
 	log      string // the file with the output of the attached training
 
 	// Holding pause suspends the short runs. rc refuses to submit while it syncs their volume, and in
-	// versions up to 0.9.0, a finishing fetch can delete another's staging directory.
+	// versions up to 0.9.0, a finishing fetch can delete another fetch's staging directory.
 	pause       sync.Mutex
 	isClientNew bool // whether clientDir has the new rc
 }

@@ -29,7 +29,8 @@ type largest struct {
 }
 
 // isOutgrown reports whether free space has dropped since the search by more than the size of the
-// job that it found. The result may then be far off, so a new search must not wait for the pause.
+// job that it found or, if it found none, of the smallest job that it would report. The result may
+// then be far off, so a new search must not wait for the pause.
 func (l largest) isOutgrown(disk room.Disk) bool {
 	size := disk.Size.Bytes / largestShare
 	if l.job != nil {
