@@ -315,7 +315,7 @@ func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]recor
 func (t *volumeTransfer) undoRenames() error {
 	cannotRestore := func(err error) error {
 		return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again, "+
-			"or delete %q to leave the files as they are", err, t.to.absolute(journalFile))
+			"or delete %q to give up the previous checkpoint", err, t.to.absolute(journalFile))
 	}
 	data, err := t.to.root.ReadFile(journalFile)
 	if err != nil {
