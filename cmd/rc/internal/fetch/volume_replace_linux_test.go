@@ -51,6 +51,7 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 			v.fetch()
 			v.train("2", "m/config.json", "m/model.pt")
 			v.crashAt("out/m/config.json")
+			v.write(discardDir+"/out/m/optimizer.pt", "1")
 
 			names, err := filepath.Glob(filepath.Join(v.dir, fault.pattern))
 			if len(names) != 1 {
@@ -61,6 +62,9 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 					t.Error("undoing the fetch ignored the error")
 				}
 			})
+			if _, err := os.Stat(filepath.Join(v.dir, discardDir, "out/m/optimizer.pt")); err != nil {
+				t.Errorf("an old file was discarded before the recovery finished: %v", err)
+			}
 			_, err = UndoInterruptedFetch(t.Context(), v.dir)
 			must(t, err)
 			v.wantIn("out/m", "config.json=1 model.pt=1")
@@ -77,29 +81,31 @@ func TestAnotherUsersStageIsNoError(t *testing.T) {
 	})
 }
 
-func TestAnEmptyStageIsDeletedEvenIfANameIsNotUTF8(t *testing.T) {
+func newStage(t *testing.T) *stage {
+	t.Helper()
 	root, err := os.OpenRoot(t.TempDir())
 	must(t, err)
-	defer func() { _ = root.Close() }()
+	t.Cleanup(func() { _ = root.Close() })
 	s, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is locked") })
 	must(t, err)
-	must(t, root.MkdirAll(s.of("j-1", "caf\xe9"), 0o700))
+	return s
+}
+
+func TestAnEmptyStageIsDeletedEvenIfANameIsNotUTF8(t *testing.T) {
+	s := newStage(t)
+	must(t, s.root.MkdirAll(s.of("j-1", "caf\xe9"), 0o700))
 	s.close(true)
-	if _, err := root.Lstat(s.name); err == nil {
+	if _, err := s.root.Lstat(s.name); err == nil {
 		t.Error("the stage was left behind")
 	}
 }
 
 func TestAStageThatCannotBeReadIsKept(t *testing.T) {
-	root, err := os.OpenRoot(t.TempDir())
-	must(t, err)
-	defer func() { _ = root.Close() }()
-	s, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is locked") })
-	must(t, err)
-	must(t, root.Mkdir(s.of("j-1", ""), 0o700))
-	must(t, root.WriteFile(s.of("j-1", "model.pt"), []byte("weights"), 0o600))
+	s := newStage(t)
+	must(t, s.root.Mkdir(s.of("j-1", ""), 0o700))
+	must(t, s.root.WriteFile(s.of("j-1", "model.pt"), []byte("weights"), 0o600))
 	for _, mode := range []fs.FileMode{0, 0o400} {
-		withMode(t, filepath.Join(root.Name(), s.of("j-1", "")), mode, func() {
+		withMode(t, filepath.Join(s.root.Name(), s.of("j-1", "")), mode, func() {
 			if !s.mayHaveFiles() {
 				t.Errorf("with mode %#o, the stage counts as empty", mode)
 			}
