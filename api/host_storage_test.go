@@ -33,7 +33,7 @@ func TestStorageIsUnknownUntilAHostReportsIt(t *testing.T) {
 		disks := []wire.Disk{{
 			Mount: "/home", Share: "nas:/home", Holds: []string{wire.HoldsVolumes}, Usage: usage, Partial: true,
 			Space:   &wire.DiskSpace{Bytes: 100, FreeBytes: 1, Low: true, LowInodes: true, Full: true},
-			Cleanup: &wire.DiskCleanup{FreeBytes: 1, ReserveBytes: 10, Stalled: true, AtRisk: jobs, Protected: jobs, Largest: &job, Outside: true},
+			Cleanup: &wire.DiskCleanup{FreeBytes: 1, ReserveBytes: 10, Stalled: true, AtRisk: jobs, Protected: jobs, Largest: &job, Outside: true, InVolumes: true},
 		}}
 		n.storage.Store(&map[string]*wire.StorageReport{"box": {Disks: disks}})
 		wantSame(t, get(), wire.Storage{Hosts: []wire.HostStorage{{Host: "box", State: wire.StorageReported, Disks: disks}}, Users: usage, Partial: true})

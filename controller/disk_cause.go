@@ -21,6 +21,9 @@ type diskCause struct {
 	// files. outside is set if those files are outside the job's directory.
 	job     *model.Job
 	outside bool
+	// inVolumes is set if job is writing to its volumes. use then covers all of the user's volumes,
+	// so the reported usage does not depend on which files the job has open.
+	inVolumes bool
 	// other is the used space, in bytes, that rc does not manage or has not measured. It is 0
 	// unless it exceeds the size of rc's measured data.
 	other   int64
@@ -47,9 +50,9 @@ func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
 		j, bytes := jobs(number), d.Cleanup.Largest.Bytes
 		isMostOfUse := j != nil && j.Submitter == c.use.User && 2*bytes >= c.use.Bytes()
 		if isMostOfUse || (j != nil && bytes > c.use.Bytes()) {
-			c.use, c.job, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, d.Cleanup.Outside
+			c.blameJob(j, d.Cleanup)
 		}
-		if d.Cleanup.Outside {
+		if d.Cleanup.Outside && !d.Cleanup.InVolumes { // the per-user totals include volumes
 			known += bytes
 		}
 		known = max(known, bytes) // the per-user totals may be older than the job's measurement
@@ -70,6 +73,22 @@ func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
 		c.use, c.job = wire.StorageUse{}, nil
 	}
 	return c
+}
+
+// blameJob makes j, the largest job in cleanup, the cause.
+func (c *diskCause) blameJob(j *model.Job, cleanup *wire.DiskCleanup) {
+	bytes := cleanup.Largest.Bytes
+	if !cleanup.InVolumes {
+		c.use, c.job, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, cleanup.Outside
+		return
+	}
+	if j.Submitter == c.use.User {
+		bytes = max(bytes, c.use.VolumeBytes) // either measurement may be the newer one
+	}
+	c.use = wire.StorageUse{User: j.Submitter, VolumeBytes: bytes}
+	if !j.State.Terminal() { // the host's report can be older than the end of the job
+		c.job, c.inVolumes = j, true
+	}
 }
 
 // unownedBytes returns the size of the data whose owner the host has not recorded, such as job
@@ -121,6 +140,8 @@ func (c diskCause) text() string {
 	switch {
 	case c.job == nil:
 		return fmt.Sprintf("%s's %s use %s", c.use.User, kind, amount)
+	case c.inVolumes:
+		return fmt.Sprintf("%s's volumes use %s, and %s %s is writing to them", c.use.User, amount, c.job.Kind, c.job.ID())
 	case c.outside:
 		return fmt.Sprintf("%s's job %s uses %s, outside its job directory", c.use.User, c.job.ID(), amount)
 	}
@@ -148,7 +169,7 @@ func (c diskCause) ownerAdvice(host string) string {
 	switch kind, _ := c.largestKind(); {
 	case c.job != nil && c.outside:
 		return fmt.Sprintf("%s writes these files outside its job directory. See: rc describe %[1]s", c.job.ID())
-	case c.job != nil:
+	case c.job != nil && !c.inVolumes:
 		return "Delete what you no longer need. List the files: rc files " + c.job.ID()
 	case kind == wire.HoldsVolumes:
 		return "Delete or move what you no longer need. List your volumes: rc volume list --all"
@@ -168,6 +189,8 @@ func (c diskCause) remedyFor(reader, host string) string {
 		return "Ask " + owner + " to free space"
 	case j == nil:
 		return c.ownerAdvice(host)
+	case c.inVolumes:
+		return fmt.Sprintf("Stop it with rc kill %s. %s", j.ID(), c.ownerAdvice(host))
 	case c.outside:
 		return fmt.Sprintf("Stop it with rc kill %s, then delete those files", j.ID())
 	case j.State.Terminal():

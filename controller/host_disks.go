@@ -119,7 +119,7 @@ func addCleanup(d *wire.Disk, e *wire.LowDisk, jobs func(uint64) *model.Job) {
 		}
 		return largest
 	}
-	d.Cleanup = &wire.DiskCleanup{FreeBytes: e.Free, ReserveBytes: e.Reserve, Stalled: e.Stalled, Outside: e.Outside}
+	d.Cleanup = &wire.DiskCleanup{FreeBytes: e.Free, ReserveBytes: e.Reserve, Stalled: e.Stalled, Outside: e.Outside, InVolumes: e.InVolumes}
 	if e.Jobs > 0 {
 		d.Cleanup.AtRisk = &wire.DiskJobs{Jobs: e.Jobs, Bytes: e.AtRisk, Largest: largestOf(e.Endangered)}
 	}

@@ -130,6 +130,8 @@ type DiskCleanup struct {
 	Largest *DiskJob `json:"largest,omitempty" cbor:"6,keyasint,omitempty"`
 	// Outside is set if Largest includes files that the job writes outside its directory.
 	Outside bool `json:"outside,omitempty" cbor:"7,keyasint,omitempty"`
+	// InVolumes is set, together with Outside, if those files are in the job's volumes.
+	InVolumes bool `json:"in_volumes,omitempty" cbor:"8,keyasint,omitempty"`
 }
 
 // DiskJobs summarizes the files of some jobs on a disk.

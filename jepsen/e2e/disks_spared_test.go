@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -32,11 +33,11 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 
 	// The volume first grows until the free space is just below the reserve, so that deleting the
 	// model would restore the reserve. It then fills the disk completely, and takes any space that
-	// becomes free.
+	// becomes free. The job keeps the file open meanwhile, which lets the agent identify it.
 	job := ann.must(`rc run --detach -d box:gpu1 sh -c '
 		fallocate -l $(stat -f -c "%a %b %S" . | (read free size block; echo $(((free - size / 10) * block + 1000000)))) runs/big
 		until test -e /dev/shm/fill; do sleep 0.1; done
-		while :; do cat /dev/zero >>runs/big; printf x >>runs/big; sleep 0.01; done 2>/dev/null'`)
+		while :; do cat /dev/zero; printf x; sleep 0.01; done >>runs/big 2>/dev/null'`)
 	c.statusHas("volumes", true)
 	modelStays()
 	restartAgent()
@@ -44,6 +45,7 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 
 	c.onHost(c.Agent, "touch /dev/shm/fill")
 	c.refusedSubmit("is full")
+	cause := regexp.MustCompile(`ann's volumes use .* MB, and job ` + job + ` is writing to them`)
 	c.Eventually("one alarm for the full machine", func() error {
 		out, _, _ := c.exitOf("", "status", "-o", "json")
 		var status wire.Status
@@ -51,7 +53,7 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 			return err
 		}
 		alarms := slices.DeleteFunc(status.OwnProblems(), wire.Problem.Minor)
-		if len(alarms) != 1 || !strings.Contains(alarms[0].Message, "ann's volumes use") {
+		if len(alarms) != 1 || !cause.MatchString(alarms[0].Message) {
 			return fmt.Errorf("got %+v", alarms)
 		}
 		return nil

@@ -22,10 +22,11 @@ const (
 
 // largest caches the result of findLargest.
 type largest struct {
-	job     *wire.JobBytes // nil if no job is large enough to report
-	outside bool           // the files are outside the job's directory
-	free    int64          // the disk's free bytes when the search began
-	next    time.Time
+	job       *wire.JobBytes // nil if no job is large enough to report
+	outside   bool           // the files are outside the job's directory
+	inVolumes bool           // the files are in the job's volumes; implies outside
+	free      int64          // the disk's free bytes when the search began
+	next      time.Time
 }
 
 // isOutgrown reports whether free space has dropped since the search by more than the size of the
@@ -55,13 +56,20 @@ func (r *relief) findLargest(ctx context.Context, last largest) largest {
 	delete(bytes, 0)
 	found := largest{job: r.largestOf(bytes), free: r.disk.Free.Bytes}
 	if r.WrittenOutside != nil {
-		if job := r.largestOf(r.WrittenOutside(r.disk.Device)); job != nil && (found.job == nil || job.Bytes > found.job.Bytes) {
+		inVolumes, elsewhere := r.WrittenOutside(r.disk.Device)
+		if job := r.largestOf(elsewhere); isLarger(job, found.job) {
 			found.job, found.outside = job, true
+		}
+		if job := r.largestOf(inVolumes); isLarger(job, found.job) {
+			found.job, found.outside, found.inVolumes = job, true, true
 		}
 	}
 	found.next = time.Now().Add(largestPause * time.Since(began))
 	return found
 }
+
+// isLarger reports whether a has more bytes than b. Either may be nil, which counts as no bytes.
+func isLarger(a, b *wire.JobBytes) bool { return a != nil && (b == nil || a.Bytes > b.Bytes) }
 
 func (r *relief) bytesOf(ctx context.Context, e entry) int64 {
 	if !r.InUse(e.job) {
@@ -93,6 +101,6 @@ func (r *relief) nameLargest(ctx context.Context, w *watch) {
 	}
 	if w.low != nil {
 		w.low.Dir, w.low.ID = r.disk.Dir, r.disk.ID()
-		w.low.Largest, w.low.Outside = w.largest.job, w.largest.outside
+		w.low.Largest, w.low.Outside, w.low.InVolumes = w.largest.job, w.largest.outside, w.largest.inVolumes
 	}
 }

@@ -188,7 +188,10 @@ func cleanupDetails(d wire.Disk) (rows [][2]string) {
 	// A job is not the cause if a user has far more data elsewhere on the disk.
 	if c.Largest != nil && (len(d.Usage) == 0 || 2*c.Largest.Bytes >= d.Usage[0].Bytes()) {
 		text := diskJobText(*c.Largest)
-		if c.Outside {
+		switch {
+		case c.InVolumes:
+			text += ", in its volumes"
+		case c.Outside:
 			text += ", including files outside its job directory"
 		}
 		rows = append(rows, [2]string{"Largest job", text})
