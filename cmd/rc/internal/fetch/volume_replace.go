@@ -68,12 +68,15 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 // UndoInterruptedFetch restores the previous checkpoint if a fetch into project was killed while
 // replacing it. Call it before reading the local copy of an output volume, because a partly
 // replaced checkpoint would look like the user's own changes. It returns a warning for the user if
-// it has restored files.
+// it has restored files, and an error if the fetch was another user's.
 func UndoInterruptedFetch(ctx context.Context, project string) (warning string, err error) {
-	// In a shared checkout, a permission error means that the staging directory is another user's.
-	_, err = os.Lstat(filepath.Join(project, path.Dir(journalFile)))
-	if meansMissing(err) || errors.Is(err, fs.ErrPermission) {
+	journalDir := filepath.Join(project, path.Dir(journalFile))
+	switch _, err := os.Lstat(journalDir); {
+	case meansMissing(err):
 		return "", nil
+	case errors.Is(err, fs.ErrPermission): // only its owner can open the staging directory
+		return "", fmt.Errorf("another user's fetch into this checkout is running or was interrupted, so a checkpoint may be incomplete; "+
+			"try again, or ask the owner of %q to repeat that fetch", filepath.Dir(journalDir))
 	}
 	root, err := os.OpenRoot(realpath.Of(project))
 	if err != nil {

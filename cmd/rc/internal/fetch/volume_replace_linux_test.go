@@ -6,6 +6,7 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -72,13 +73,35 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 	}
 }
 
-func TestAnotherUsersStageIsNoError(t *testing.T) {
+// The checkpoint lacks files until its owner undoes the fetch, so nobody else may upload it.
+func TestAnotherUsersInterruptedFetchIsReported(t *testing.T) {
 	v := retrained(t)
 	v.crashAt("out/m/config.json")
-	withMode(t, filepath.Join(v.dir, "."+installStage+partSuffix), 0, func() {
+	stage := filepath.Join(v.dir, "."+installStage+partSuffix)
+	withMode(t, stage, 0, func() {
 		_, err := UndoInterruptedFetch(t.Context(), v.dir)
-		must(t, err)
+		if err == nil || !strings.Contains(err.Error(), "another user") || !strings.Contains(err.Error(), stage) {
+			t.Errorf("got the error %v, want one that names another user's staging directory", err)
+		}
 	})
+}
+
+// If the fetch succeeded instead, the next submission would find the journal and go back to the
+// previous checkpoint.
+func TestAFetchFailsIfItCannotDeleteItsJournal(t *testing.T) {
+	v := retrained(t)
+	dir := filepath.Join(v.dir, path.Dir(journalFile))
+	v.interruptAt("out/m/model.pt", func(*volumeTransfer) { must(t, os.Chmod(dir, 0o500)) })
+	withMode(t, v.dir, 0o700, func() {
+		if _, err := v.tryFetch("out/m"); err == nil {
+			t.Error("the fetch succeeded")
+		}
+	})
+	v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
+
+	must(t, os.Chmod(dir, 0o700))
+	v.fetch("out/m")
+	v.wantIn("out/m", "config.json=2 loss.csv=2 model.pt=2 vae/model.pt=2")
 }
 
 func newStage(t *testing.T) *stage {

@@ -97,6 +97,16 @@ func (v *outputVolume) set(text string, names ...string) {
 
 func (v *outputVolume) fetch(named ...string) *Report {
 	v.t.Helper()
+	report, err := v.tryFetch(named...)
+	if !errors.Is(err, v.failure) {
+		v.t.Fatalf("got the error %v, want %v", err, v.failure)
+	}
+	return report
+}
+
+// tryFetch is like fetch, but returns the error instead of comparing it with v.failure.
+func (v *outputVolume) tryFetch(named ...string) (*Report, error) {
+	v.t.Helper()
 	root, err := os.OpenRoot(v.dir)
 	must(v.t, err)
 	defer func() { must(v.t, root.Close()) }()
@@ -139,10 +149,8 @@ func (v *outputVolume) fetch(named ...string) *Report {
 			must(v.t, root.Chtimes(staged, time.Time{}, v.listed[r.Path].Modified))
 		}
 	}
-	if err := t.update(v.t.Context(), listed); !errors.Is(err, v.failure) {
-		v.t.Fatalf("got the error %v, want %v", err, v.failure)
-	}
-	return t.report
+	err = t.update(v.t.Context(), listed)
+	return t.report, err
 }
 
 func TestAVolumeReplacesOnlyWhatRcTransferred(t *testing.T) {
