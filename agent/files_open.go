@@ -12,6 +12,7 @@ import (
 	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
 	"rcd/agent/shim"
+	"rcd/internal/volumedir"
 )
 
 // writtenOutside implements workdir.Config.WrittenOutside.
@@ -28,14 +29,11 @@ func (a *agent) writtenOutside(device uint64) (inVolumes, elsewhere map[uint64]i
 	roots := a.files.Roots()
 	for job, h := range handles {
 		members, _ := proc.Find(h.Tree()) // a job whose processes cannot be listed is not named
-		seen, inside, volumes := map[uint64]bool{}, roots[:], volumePoints(h.Spec())
-		if p := h.Spec().Project; p != nil {
-			inside = append(inside, p.Path)
-		}
+		seen, paths := map[uint64]bool{}, newJobPaths(h.Spec(), roots[:])
 		for _, p := range members {
 			links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.PID))
 			for _, link := range links {
-				file, inVolume := writtenFile(link, inside, volumes)
+				file, inVolume := writtenFile(link, paths)
 				if file == nil || unix.Mkdev(file.Dev_major, file.Dev_minor) != device || seen[file.Ino] {
 					continue
 				}
@@ -52,31 +50,51 @@ func (a *agent) writtenOutside(device uint64) (inVolumes, elsewhere map[uint64]i
 	return inVolumes, elsewhere
 }
 
-// volumePoints returns the paths at which a job's processes see its volumes.
-func volumePoints(spec shim.Spec) (points []string) {
+// jobPaths lists directories as a job's processes see them.
+type jobPaths struct {
+	roots   []string // contain the job directories
+	volumes []string // the mount points of the job's volumes, which may be below roots
+	managed []string // the mount points of the volumes that rc has created, and therefore measures
+}
+
+func newJobPaths(spec shim.Spec, roots []string) jobPaths {
+	paths, projects := jobPaths{roots: slices.Clone(roots)}, []string{spec.Directory}
+	if p := spec.Project; p != nil {
+		paths.roots, projects = append(paths.roots, p.Path), append(projects, p.Path)
+	}
 	for _, v := range spec.Volumes {
-		mount := samepath.Volume{Path: v.Path}
-		points = append(points, mount.Point(spec.Directory))
-		if spec.Project != nil {
-			points = append(points, mount.Point(spec.Project.Path))
+		dir, _ := filepath.Rel(spec.Home, v.Dir) // both are absolute
+		for _, project := range projects {
+			point := samepath.Volume{Path: v.Path}.Point(project)
+			paths.volumes = append(paths.volumes, point)
+			if volumedir.IsManaged(dir) {
+				paths.managed = append(paths.managed, point)
+			}
 		}
 	}
-	return points
+	return paths
+}
+
+// locate reports whether path is outside the job directories and, if so, whether it is in a managed
+// volume.
+func (p jobPaths) locate(path string) (outside, inVolume bool) {
+	contains := func(dir string) bool { return strings.HasPrefix(path, dir+"/") }
+	outside = !slices.ContainsFunc(p.roots, contains) || slices.ContainsFunc(p.volumes, contains)
+	return outside, slices.ContainsFunc(p.managed, contains)
 }
 
 // writtenFile returns the file behind a link in /proc/PID/fd if it is a regular file, is open for
-// writing, and is in one of the volumes or outside the roots. Otherwise it returns nil.
-func writtenFile(link string, roots, volumes []string) (file *unix.Statx_t, inVolume bool) {
+// writing and is outside the job directories. Otherwise it returns nil.
+func writtenFile(link string, paths jobPaths) (file *unix.Statx_t, inVolume bool) {
 	if mode, err := os.Lstat(link); err != nil || mode.Mode()&0o200 == 0 {
 		return nil, false
 	}
 	path, err := proc.Inspect(link, os.Readlink)
-	contains := func(dir string) bool { return strings.HasPrefix(path, dir+"/") }
 	if err != nil {
 		return nil, false
 	}
-	inVolume = slices.ContainsFunc(volumes, contains)
-	if slices.ContainsFunc(roots, contains) && !inVolume {
+	outside, inVolume := paths.locate(path)
+	if !outside {
 		return nil, false
 	}
 	// The cached attributes are enough, and a file server that hangs is not asked.

@@ -21,8 +21,8 @@ type diskCause struct {
 	// files. outside is set if those files are outside the job's directory.
 	job     *model.Job
 	outside bool
-	// inVolumes is set if job is writing to its volumes. use then covers all of the user's volumes,
-	// so the reported usage does not depend on which files the job has open.
+	// inVolumes is set if job has files open for writing in its volumes. use then covers all of the
+	// user's volumes, not only those files.
 	inVolumes bool
 	// other is the used space, in bytes, that rc does not manage or has not measured. It is 0
 	// unless it exceeds the size of rc's measured data.
@@ -50,9 +50,12 @@ func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
 		j, bytes := jobs(number), d.Cleanup.Largest.Bytes
 		isMostOfUse := j != nil && j.Submitter == c.use.User && 2*bytes >= c.use.Bytes()
 		if isMostOfUse || (j != nil && bytes > c.use.Bytes()) {
-			c.blameJob(j, d.Cleanup)
+			c.blameJob(j, d)
 		}
-		if d.Cleanup.Outside && !d.Cleanup.InVolumes { // the per-user totals include volumes
+		switch {
+		case d.Cleanup.InVolumes: // add only what the last measurement of the volumes has missed
+			known += max(bytes-volumeBytesOf(d.Usage, d.Cleanup.Largest.User), 0)
+		case d.Cleanup.Outside:
 			known += bytes
 		}
 		known = max(known, bytes) // the per-user totals may be older than the job's measurement
@@ -75,20 +78,29 @@ func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
 	return c
 }
 
-// blameJob makes j, the largest job in cleanup, the cause.
-func (c *diskCause) blameJob(j *model.Job, cleanup *wire.DiskCleanup) {
-	bytes := cleanup.Largest.Bytes
-	if !cleanup.InVolumes {
-		c.use, c.job, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, cleanup.Outside
+// blameJob records j, the job that d.Cleanup.Largest identifies, as the cause. If j wrote to
+// volumes and has ended, it records only the volumes.
+func (c *diskCause) blameJob(j *model.Job, d wire.Disk) {
+	bytes := d.Cleanup.Largest.Bytes
+	if !d.Cleanup.InVolumes {
+		c.use, c.job, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, d.Cleanup.Outside
 		return
 	}
-	if j.Submitter == c.use.User {
-		bytes = max(bytes, c.use.VolumeBytes) // either measurement may be the newer one
-	}
-	c.use = wire.StorageUse{User: j.Submitter, VolumeBytes: bytes}
-	if !j.State.Terminal() { // the host's report can be older than the end of the job
+	// The volumes may have grown since they were measured.
+	c.use = wire.StorageUse{User: j.Submitter, VolumeBytes: max(bytes, volumeBytesOf(d.Usage, j.Submitter))}
+	if !j.State.Terminal() { // the job may have ended since the host's report
 		c.job, c.inVolumes = j, true
 	}
+}
+
+// volumeBytesOf returns the measured size of a user's volumes, or 0 if usage does not list the user.
+func volumeBytesOf(usage []wire.StorageUse, user string) int64 {
+	for _, u := range usage {
+		if u.User == user {
+			return u.VolumeBytes
+		}
+	}
+	return 0
 }
 
 // unownedBytes returns the size of the data whose owner the host has not recorded, such as job
@@ -190,7 +202,7 @@ func (c diskCause) remedyFor(reader, host string) string {
 	case j == nil:
 		return c.ownerAdvice(host)
 	case c.inVolumes:
-		return fmt.Sprintf("Stop it with rc kill %s. %s", j.ID(), c.ownerAdvice(host))
+		return fmt.Sprintf("Stop it with rc kill %s, then delete or move what you no longer need. List your volumes: rc volume list --all", j.ID())
 	case c.outside:
 		return fmt.Sprintf("Stop it with rc kill %s, then delete those files", j.ID())
 	case j.State.Terminal():

@@ -37,12 +37,17 @@ func TestFilesThatAJobHasOpenInVolumesCountAsVolumes(t *testing.T) {
 	}
 }
 
-func TestOpenFilesInVolumesAreNotCountedTwice(t *testing.T) {
-	disk := jobDisk(0, wire.StorageUse{User: "bob", VolumeBytes: 200 * megabyte})
-	disk.Cleanup = &wire.DiskCleanup{Largest: &wire.DiskJob{JobID: "j-7", Bytes: 200 * megabyte}, Outside: true, InVolumes: true}
-	const want = "Files that rc does not manage use 402 of 602 MB"
-	if got := causeOf(disk, bobsCluster{}.Job).mainText(); got != want {
-		t.Errorf("got %q, want %q", got, want)
+func TestOpenFilesInVolumesAreCountedOnce(t *testing.T) {
+	for user, want := range map[string]string{
+		"bob": "Files that rc does not manage use 452 of 602 MB", // his volumes include the open files
+		"ann": "Files that rc does not manage use 322 of 602 MB",
+	} {
+		disk := jobDisk(0, wire.StorageUse{User: user, VolumeBytes: 150 * megabyte})
+		open := &wire.DiskJob{JobID: "j-7", User: "bob", Bytes: 130 * megabyte}
+		disk.Cleanup = &wire.DiskCleanup{Largest: open, Outside: true, InVolumes: true}
+		if got := causeOf(disk, bobsCluster{}.Job).mainText(); got != want {
+			t.Errorf("with %s's volumes measured: got %q, want %q", user, got, want)
+		}
 	}
 }
 

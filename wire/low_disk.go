@@ -33,8 +33,8 @@ type LowDisk struct {
 	// Endangered lists the jobs whose results AtRisk counts, and which the host may therefore
 	// delete. It is nil if there are none, or if the agent is older.
 	Endangered *ProtectedJobs `cbor:"864,keyasint,omitempty"`
-	// InVolumes is set, together with Outside, if Largest counts files in the job's volumes. Older
-	// agents set only Outside.
+	// InVolumes is set, together with Outside, if Largest counts files in volumes that rc has
+	// created. Older agents set only Outside.
 	InVolumes bool `cbor:"865,keyasint,omitempty"`
 }
 

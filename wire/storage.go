@@ -130,7 +130,7 @@ type DiskCleanup struct {
 	Largest *DiskJob `json:"largest,omitempty" cbor:"6,keyasint,omitempty"`
 	// Outside is set if Largest includes files that the job writes outside its directory.
 	Outside bool `json:"outside,omitempty" cbor:"7,keyasint,omitempty"`
-	// InVolumes is set, together with Outside, if those files are in the job's volumes.
+	// InVolumes is set, together with Outside, if those files are in volumes that rc has created.
 	InVolumes bool `json:"in_volumes,omitempty" cbor:"8,keyasint,omitempty"`
 }
 

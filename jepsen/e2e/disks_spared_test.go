@@ -33,7 +33,7 @@ func TestAVolumeThatFillsASingleMachineCostsNoResultsAndCanBeCleared(t *testing.
 
 	// The volume first grows until the free space is just below the reserve, so that deleting the
 	// model would restore the reserve. It then fills the disk completely, and takes any space that
-	// becomes free. The job keeps the file open meanwhile, which lets the agent identify it.
+	// becomes free. The job keeps the file open throughout, so that the agent can identify the job.
 	job := ann.must(`rc run --detach -d box:gpu1 sh -c '
 		fallocate -l $(stat -f -c "%a %b %S" . | (read free size block; echo $(((free - size / 10) * block + 1000000)))) runs/big
 		until test -e /dev/shm/fill; do sleep 0.1; done

@@ -63,8 +63,8 @@ type Config struct {
 	// LeaderSilence, if set, returns the time since the leader's last message. It must not block.
 	LeaderSilence func() time.Duration
 	// WrittenOutside, if set, returns for each running job the total size of the files on a disk
-	// that it has open for writing outside the job directories. Files in its volumes are counted
-	// separately from the rest.
+	// that it has open for writing outside the job directories. Files in its managed volumes are
+	// counted separately from the rest.
 	WrittenOutside func(device uint64) (inVolumes, elsewhere map[uint64]int64)
 	// Volumes, if set, measures the current size of the volumes on a disk, which can take a few
 	// seconds. submitters lists the users who have job directories on that disk, so that their

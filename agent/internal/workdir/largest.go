@@ -24,7 +24,7 @@ const (
 type largest struct {
 	job       *wire.JobBytes // nil if no job is large enough to report
 	outside   bool           // the files are outside the job's directory
-	inVolumes bool           // the files are in the job's volumes; implies outside
+	inVolumes bool           // the files are in the job's managed volumes; implies outside
 	free      int64          // the disk's free bytes when the search began
 	next      time.Time
 }

@@ -25,7 +25,7 @@ func TestTheLargestJobIsSearchedAgainOnceMoreThanItsSizeIsWritten(t *testing.T) 
 	}
 }
 
-func TestTheLargestJobIsReportedWithThePlaceOfItsFiles(t *testing.T) {
+func TestTheLargestJobIsReportedWithTheLocationOfItsFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		inVolumes, elsewhere       int64
 		wantOutside, wantInVolumes bool

@@ -190,7 +190,7 @@ func cleanupDetails(d wire.Disk) (rows [][2]string) {
 		text := diskJobText(*c.Largest)
 		switch {
 		case c.InVolumes:
-			text += ", in its volumes"
+			text += ", in files that it has open in volumes"
 		case c.Outside:
 			text += ", including files outside its job directory"
 		}

@@ -69,8 +69,8 @@ func TestTheDetailsOfALowDiskSayWhatItsHostWillDelete(t *testing.T) {
 		"until 40.0 MB is free":                                            {AtRisk: one, FreeBytes: 1e6, ReserveBytes: 40e6},
 		"Protected 9.0 MB of 3 finished jobs: bob's j-7":                   {Protected: one},
 		"snapshots": {Stalled: true},
-		"bob's j-7 (8.0 MB), including files outside": {Largest: &bobs, Outside: true},
-		"bob's j-7 (8.0 MB), in its volumes":          {Largest: &bobs, Outside: true, InVolumes: true},
+		"bob's j-7 (8.0 MB), including files outside":   {Largest: &bobs, Outside: true},
+		"bob's j-7 (8.0 MB), in files that it has open": {Largest: &bobs, Outside: true, InVolumes: true},
 	} {
 		var out strings.Builder
 		if err := PrintDisks(&out, &wire.HostStorage{Disks: []wire.Disk{{Mount: "/data", Cleanup: &cleanup}}}, time.Now(), false); err != nil {
