@@ -247,7 +247,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		return nil
 	}
 	clear(t.ledger.known)
-	if t.to.exists(journalFile) {
+	if t.to.exists(installDir) { // clean up after a crash, even if nothing needs downloading
 		unlock, err := t.lockInstall(ctx)
 		if err != nil {
 			return err

@@ -29,11 +29,13 @@ const (
 	// installStage names the staging directory that contains the journal. Its lock ensures that
 	// only one fetch at a time changes the local copy of a volume.
 	installStage = "volume-install"
+	// installDir is the path of that directory.
+	installDir = "." + installStage + partSuffix
 	// journalFile is the path of the journal. It is in a subdirectory, because stage.close ignores
 	// top-level files when it decides whether to keep a staging directory.
-	journalFile = "." + installStage + partSuffix + "/journal/renames"
+	journalFile = installDir + "/journal/renames"
 	// discardDir receives the replaced files that do not go to the trash.
-	discardDir = "." + installStage + partSuffix + "/old"
+	discardDir = installDir + "/old"
 )
 
 // rename is an entry of the journal. The paths are bytes, because JSON strings must be UTF-8.
@@ -68,15 +70,15 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 // UndoInterruptedFetch restores the previous checkpoint if a fetch into project was killed while
 // replacing it. Call it before reading the local copy of an output volume, because a partly
 // replaced checkpoint would look like the user's own changes. It returns a warning for the user if
-// it has restored files, and an error if the fetch was another user's.
+// it has restored files. It fails if the staging directory belongs to another user, because it then
+// cannot check for a journal.
 func UndoInterruptedFetch(ctx context.Context, project string) (warning string, err error) {
-	journalDir := filepath.Join(project, path.Dir(journalFile))
-	switch _, err := os.Lstat(journalDir); {
+	switch _, err := os.Lstat(filepath.Join(project, path.Dir(journalFile))); {
 	case meansMissing(err):
 		return "", nil
 	case errors.Is(err, fs.ErrPermission): // only its owner can open the staging directory
 		return "", fmt.Errorf("another user's fetch into this checkout is running or was interrupted, so a checkpoint may be incomplete; "+
-			"try again, or ask the owner of %q to repeat that fetch", filepath.Dir(journalDir))
+			"try again, or ask the owner of %q to repeat that fetch", filepath.Join(project, installDir))
 	}
 	root, err := os.OpenRoot(realpath.Of(project))
 	if err != nil {

@@ -73,11 +73,12 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 	}
 }
 
-// The checkpoint lacks files until its owner undoes the fetch, so nobody else may upload it.
+// The checkpoint is incomplete until the user who ran the fetch repeats it, so nobody else may
+// upload it.
 func TestAnotherUsersInterruptedFetchIsReported(t *testing.T) {
 	v := retrained(t)
 	v.crashAt("out/m/config.json")
-	stage := filepath.Join(v.dir, "."+installStage+partSuffix)
+	stage := filepath.Join(v.dir, installDir)
 	withMode(t, stage, 0, func() {
 		_, err := UndoInterruptedFetch(t.Context(), v.dir)
 		if err == nil || !strings.Contains(err.Error(), "another user") || !strings.Contains(err.Error(), stage) {
@@ -86,15 +87,27 @@ func TestAnotherUsersInterruptedFetchIsReported(t *testing.T) {
 	})
 }
 
-// If the fetch succeeded instead, the next submission would find the journal and go back to the
+// The leftover directory would keep other users of the checkout from uploading.
+func TestAFetchWithNothingToDownloadRemovesALeftoverInstallStage(t *testing.T) {
+	v := newOutputVolume(t)
+	v.train("1", "m/big.pt")
+	v.fetch("out/m")
+	v.write(discardDir+"/out/m/big.pt", "0")
+	v.fetch()
+	if _, err := os.Lstat(filepath.Join(v.dir, installDir)); !meansMissing(err) {
+		t.Errorf("the staging directory was left behind: %v", err)
+	}
+}
+
+// If the fetch reported success, the next submission would find the journal and restore the
 // previous checkpoint.
 func TestAFetchFailsIfItCannotDeleteItsJournal(t *testing.T) {
 	v := retrained(t)
 	dir := filepath.Join(v.dir, path.Dir(journalFile))
 	v.interruptAt("out/m/model.pt", func(*volumeTransfer) { must(t, os.Chmod(dir, 0o500)) })
-	withMode(t, v.dir, 0o700, func() {
-		if _, err := v.tryFetch("out/m"); err == nil {
-			t.Error("the fetch succeeded")
+	withMode(t, v.dir, 0o700, func() { // makes permissions apply to root too
+		if _, err := v.tryFetch("out/m"); err == nil || !strings.Contains(err.Error(), "permission denied") {
+			t.Errorf("got the error %v, want a permission error", err)
 		}
 	})
 	v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
