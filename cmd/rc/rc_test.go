@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"golang.org/x/sys/unix"
 
 	"rcd/agent/shim"
 	"rcd/filecopy"
@@ -45,8 +46,29 @@ func TestMain(m *testing.M) {
 			clock = func() time.Time { return now }
 		}
 		completeTimeout, finalCheckTimeout = 5*time.Second, 10*time.Second // for a busy machine
+		if os.Getenv("RC_TEST_SCRIPT") != "" {
+			awaitScriptInput()
+		}
 		main()
 	}})
+}
+
+// awaitScriptInput waits until stdin has data or is closed. testscript fills and closes a command's
+// stdin only after starting the command, so rc could otherwise find an open, empty pipe, and warn
+// about it. A script that needs such a pipe opens a FIFO for both reading and writing.
+func awaitScriptInput() {
+	info, err := os.Stdin.Stat()
+	if err != nil || info.Mode()&os.ModeNamedPipe == 0 {
+		return
+	}
+	if flags, err := unix.FcntlInt(0, unix.F_GETFL, 0); err != nil || flags&unix.O_ACCMODE != unix.O_RDONLY {
+		return
+	}
+	for {
+		if _, err := unix.Poll([]unix.PollFd{{Fd: 0, Events: unix.POLLIN}}, -1); !errors.Is(err, unix.EINTR) {
+			return
+		}
+	}
 }
 
 // TestScripts runs rc with a fake controller. The scripts in testdata document the commands. In
@@ -81,6 +103,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("COLUMNS", "100")
 			e.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 			e.Setenv("RC_TEST_NOW", "2026-01-02T03:14:06Z")
+			e.Setenv("RC_TEST_SCRIPT", "1")
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
