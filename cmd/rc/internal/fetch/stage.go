@@ -64,9 +64,13 @@ func (s *stage) tryLock() (bool, error) {
 		}
 	}
 	f, err := s.root.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
-	if errors.Is(err, fs.ErrNotExist) { // the other process has just removed the stage
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // the other process has just removed the stage
 		return false, nil
-	} else if err != nil {
+	case errors.Is(err, fs.ErrPermission): // only its owner can open the stage
+		return false, fmt.Errorf("another user's fetch into this directory is running or was interrupted; "+
+			"try again, or ask the owner of %q to repeat that fetch", filepath.Join(s.root.Name(), s.name))
+	case err != nil:
 		return false, err
 	}
 	if filelock.Try(f) {

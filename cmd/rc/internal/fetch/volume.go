@@ -289,7 +289,7 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 		name = largeStage
 	}
 	var err error
-	if t.stage, err = openStage(ctx, t.to.root, name, func() { t.Note("waiting for another fetch from a volume") }); err != nil {
+	if t.stage, err = openStage(ctx, t.to.root, name, t.noteWaiting); err != nil {
 		return t.cannotWrite(t.to.root.Name(), err)
 	}
 	defer func() {
@@ -325,6 +325,8 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 	slices.Sort(t.report.Deleted)
 	return t.failed
 }
+
+func (t *volumeTransfer) noteWaiting() { t.Note("waiting for another fetch from a volume") }
 
 func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {
 	list := t.prepareDownloads(ctx, wanted)[volumeMark]

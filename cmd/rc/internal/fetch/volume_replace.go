@@ -48,7 +48,7 @@ type rename struct {
 // lockInstall waits until no other fetch is changing the local copy of a volume, and undoes a
 // replacement that a crash has interrupted.
 func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err error) {
-	lock, err := openStage(ctx, t.to.root, installStage, func() {})
+	lock, err := openStage(ctx, t.to.root, installStage, t.noteWaiting)
 	if err != nil {
 		return nil, t.cannotWrite(t.to.root.Name(), err)
 	}
@@ -86,7 +86,7 @@ func UndoInterruptedFetch(ctx context.Context, project string) (warning string, 
 	}
 	defer func() { _ = root.Close() }()
 	t := &volumeTransfer{transfer: &transfer{Fetcher: &Fetcher{id: "JOB", ledger: newLedger()}, report: &Report{}}}
-	t.to = newDestination(ctx, root, t.ledger)
+	t.to, t.Note = newDestination(ctx, root, t.ledger), func(string) {}
 	unlock, err := t.lockInstall(ctx)
 	if err != nil {
 		return "", err

@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -87,7 +89,46 @@ func TestAnotherUsersInterruptedFetchIsReported(t *testing.T) {
 	})
 }
 
-// The leftover directory would keep other users of the checkout from uploading.
+func TestAFetchNamesTheStageOfAnotherUser(t *testing.T) {
+	for _, id := range []string{installStage, volumeMark} {
+		v := newOutputVolume(t)
+		v.train("1", "m/loss.csv")
+		stage := filepath.Join(v.dir, "."+id+partSuffix)
+		must(t, os.Mkdir(stage, 0o700))
+		withMode(t, stage, 0, func() {
+			_, err := v.tryFetch()
+			if err == nil || !strings.Contains(err.Error(), "another user") || !strings.Contains(err.Error(), stage) {
+				t.Errorf("got the error %v, want one that names %s as another user's", err, stage)
+			}
+		})
+	}
+}
+
+func TestAFetchReportsThatItWaitsForTheInstallLock(t *testing.T) {
+	v := newOutputVolume(t)
+	root, err := os.OpenRoot(v.dir)
+	must(t, err)
+	defer func() { must(t, root.Close()) }()
+	holder, err := openStage(t.Context(), root, installStage, func() {})
+	must(t, err)
+	unlock := sync.OnceFunc(func() { holder.close(false) })
+	defer time.AfterFunc(10*time.Second, unlock).Stop() // a fetch that waits silently must not hang the test
+
+	var notes []string
+	v.prepare = func(transfer *volumeTransfer) {
+		transfer.Note = func(line string) {
+			notes = append(notes, line)
+			unlock()
+		}
+	}
+	v.fetch()
+	if len(notes) != 1 || !strings.Contains(notes[0], "waiting for another fetch") {
+		t.Errorf("got the notes %q, want one about the wait", notes)
+	}
+}
+
+// A killed fetch can leave its staging directory behind, which prevents other users of the checkout
+// from uploading.
 func TestAFetchWithNothingToDownloadRemovesALeftoverInstallStage(t *testing.T) {
 	v := newOutputVolume(t)
 	v.train("1", "m/big.pt")
@@ -105,7 +146,7 @@ func TestAFetchFailsIfItCannotDeleteItsJournal(t *testing.T) {
 	v := retrained(t)
 	dir := filepath.Join(v.dir, path.Dir(journalFile))
 	v.interruptAt("out/m/model.pt", func(*volumeTransfer) { must(t, os.Chmod(dir, 0o500)) })
-	withMode(t, v.dir, 0o700, func() { // makes permissions apply to root too
+	withMode(t, v.dir, 0o700, func() { // enforces permissions even if the test runs as root
 		if _, err := v.tryFetch("out/m"); err == nil || !strings.Contains(err.Error(), "permission denied") {
 			t.Errorf("got the error %v, want a permission error", err)
 		}

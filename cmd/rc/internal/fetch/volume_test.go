@@ -116,7 +116,7 @@ func (v *outputVolume) tryFetch(named ...string) (*Report, error) {
 		j = *v.job
 	}
 	f := &Fetcher{Options: v.options, id: j.ID, job: &j, origin: job.Place{Dir: v.dir, Mirror: true}, ledger: newLedger()}
-	f.Here, f.forcesVolumes = v.dir, v.options.Force
+	f.Here, f.forcesVolumes, f.Note = v.dir, v.options.Force, func(string) {}
 	s := selection{named: named}
 	if len(named) == 0 {
 		s.scanned = []string{"."}
