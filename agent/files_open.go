@@ -52,7 +52,7 @@ func (a *agent) writtenOutside(device uint64) (inVolumes, elsewhere map[uint64]i
 
 // jobPaths lists directories as a job's processes see them.
 type jobPaths struct {
-	roots   []string // contain the job directories
+	roots   []string // the parents of the job directories, and the project's mount point
 	volumes []string // the mount points of the job's volumes, which may be below roots
 	managed []string // the mount points of the volumes that rc has created, and therefore measures
 }

@@ -53,7 +53,7 @@ func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
 			c.blameJob(j, d)
 		}
 		switch {
-		case d.Cleanup.InVolumes: // add only what the last measurement of the volumes has missed
+		case d.Cleanup.InVolumes: // known already includes the measured volumes, so add only the excess
 			known += max(bytes-volumeBytesOf(d.Usage, d.Cleanup.Largest.User), 0)
 		case d.Cleanup.Outside:
 			known += bytes
@@ -86,7 +86,7 @@ func (c *diskCause) blameJob(j *model.Job, d wire.Disk) {
 		c.use, c.job, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, d.Cleanup.Outside
 		return
 	}
-	// The volumes may have grown since they were measured.
+	// The open files can exceed the volumes' last measured size, so use the larger value.
 	c.use = wire.StorageUse{User: j.Submitter, VolumeBytes: max(bytes, volumeBytesOf(d.Usage, j.Submitter))}
 	if !j.State.Terminal() { // the job may have ended since the host's report
 		c.job, c.inVolumes = j, true

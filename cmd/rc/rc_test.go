@@ -55,7 +55,8 @@ func TestMain(m *testing.M) {
 
 // awaitScriptInput waits until stdin has data or is closed. testscript fills and closes a command's
 // stdin only after starting the command, so rc could otherwise find an open, empty pipe, and warn
-// about it. A script that needs such a pipe opens a FIFO for both reading and writing.
+// about it. It does not wait if stdin is also open for writing, so that a script can test the
+// warning with a FIFO.
 func awaitScriptInput() {
 	info, err := os.Stdin.Stat()
 	if err != nil || info.Mode()&os.ModeNamedPipe == 0 {
