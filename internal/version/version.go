@@ -9,13 +9,13 @@ import (
 )
 
 // next is the release that this source will become.
-const next = "0.10.0"
+const next = "0.11.0"
 
 // First is the version whose data needs scripts/migrate.
 const First = "0.1.0"
 
 // firstWithLevel contains the first version with each feature level.
-var firstWithLevel = map[uint32]string{1: "0.1.1", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0", 7: "0.7.0", 8: "0.8.0", 9: "0.9.0"}
+var firstWithLevel = map[uint32]string{1: "0.1.1", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0", 7: "0.7.0", 8: "0.8.0", 9: "0.9.0", 10: "0.10.0"}
 
 // OfLevel names a feature level that this build supports and its first version, for messages:
 // "feature level 4 (version 0.4.0)".
@@ -25,7 +25,7 @@ func OfLevel(level uint32) string {
 
 // Build identifies a program.
 type Build struct {
-	Number   string // such as 0.9.0, or 0.10.0-dev
+	Number   string // such as 0.10.0, or 0.11.0-dev
 	Commit   string // complete; "" if Go has not recorded it, as outside of a clone
 	Modified bool   // the clone had changes that were not committed
 }
@@ -53,7 +53,7 @@ func newBuild(released string, settings []debug.BuildSetting) Build {
 	return b
 }
 
-// String returns the number with the commit, such as 0.10.0-dev+794d2ba1 or 0.10.0-dev+794d2ba1.modified.
+// String returns the number with the commit, such as 0.11.0-dev+794d2ba1 or 0.11.0-dev+794d2ba1.modified.
 func (b Build) String() string {
 	if b.Commit == "" {
 		return b.Number

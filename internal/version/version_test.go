@@ -13,9 +13,9 @@ func TestABuildHasANumberAndItsCommitIfThatIsKnown(t *testing.T) {
 	commit := debug.BuildSetting{Key: "vcs.revision", Value: "794d2ba1234567890123456789012345678901234"}
 	modified := func(value string) debug.BuildSetting { return debug.BuildSetting{Key: "vcs.modified", Value: value} }
 	for want, got := range map[string]Build{
-		"0.10.0-dev":                   newBuild("", nil),
-		"0.10.0-dev+794d2ba1":          newBuild("", []debug.BuildSetting{commit, modified("false")}),
-		"0.10.0-dev+794d2ba1.modified": newBuild("", []debug.BuildSetting{commit, modified("true")}),
+		"0.11.0-dev":                   newBuild("", nil),
+		"0.11.0-dev+794d2ba1":          newBuild("", []debug.BuildSetting{commit, modified("false")}),
+		"0.11.0-dev+794d2ba1.modified": newBuild("", []debug.BuildSetting{commit, modified("true")}),
 		"0.6.1+794d2ba1":               newBuild("0.6.1", []debug.BuildSetting{commit}),
 	} {
 		if got.String() != want {
