@@ -23,7 +23,7 @@ func TestWholeLogsFromLevel4(t *testing.T) {
 		for _, key := range slices.Sorted(maps.Keys(labels)) {
 			detected = append(detected, model.KV{Key: key, Value: labels[key]})
 		}
-		l := latest(began(t))
+		l := atReleaseLevel(began(t))
 		recordEngine(l, "a", detected...)
 		s := keeping()
 		hold := l.fail(l.running(l.queued(s)))
@@ -32,7 +32,7 @@ func TestWholeLogsFromLevel4(t *testing.T) {
 		l.one(&command.JobEnqueue{Jobs: []model.JobSpec{s}, Repeats: hold.HeldAfter})
 	})
 	t.Run("a registered host gets its slots", func(t *testing.T) {
-		l := latest(box(t))
+		l := atReleaseLevel(box(t))
 		r := register("box", "i1")
 		r.OnlySlots = true
 		r.Slots = []model.DeviceSpec{spec(model.SlotName(0), 0)}

@@ -82,7 +82,8 @@ func TestMain(m *testing.M) {
 func TestRecordedStreams(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			l := began(t)
+			l := newLog(t)
+			l.lead()
 			l.check = false
 			s := newStream(seeded{rand.New(rand.NewPCG(seed, featureLevel))}, l, 3)
 			for _, level := range []uint32{featureLevel - uint32(seed%2), featureLevel} {
@@ -163,6 +164,15 @@ func freezeLog(entries []logged, first, last uint32) (string, uint32) {
 		fmt.Fprintf(&lines, "%d %d %x %.8s\n", e.index, e.term, data, m.Digest())
 	}
 	return lines.String(), m.View().FeatureLevel()
+}
+
+// atReleaseLevel raises a log to the level of the release, if it is below. Up to 0.10.0, logs begin
+// at the first level.
+func atReleaseLevel(l *log) *log {
+	if l.m.View().FeatureLevel() < featureLevel {
+		l.apply(commandsToRaise(featureLevel)...)
+	}
+	return l
 }
 
 // commandsToRaise returns commands that raise the feature level and leave no controller on record.
