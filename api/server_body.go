@@ -43,7 +43,7 @@ func (c *call) decode(into any) error {
 	}
 	var first json.RawMessage
 	d := json.NewDecoder(bytes.NewReader(body))
-	if !utf8.Valid(body) || d.Decode(&first) != nil {
+	if d.Decode(&first) != nil {
 		return decodeBody(body, into) // fails with an error that explains the cause
 	}
 	var f fields
@@ -82,9 +82,6 @@ func (c *call) warnOfBody() {
 // decodeBody decodes the first JSON value in body. It ignores unknown fields, for compatibility
 // with the single-controller version of rc that this one replaces.
 func decodeBody(body []byte, into any) error {
-	if err := textfile.CheckUTF8(body); err != nil { // package json would silently replace invalid bytes
-		return badRequest("the request body is not valid UTF-8: %v", err)
-	}
 	err := json.NewDecoder(bytes.NewReader(body)).Decode(into)
 	var mistyped *json.UnmarshalTypeError
 	switch {

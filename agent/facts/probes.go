@@ -177,10 +177,7 @@ const maxLabel = probe.MaxText
 // of a valid object: nested values, keys with a dot that start with no declared device, and labels
 // beyond the limits of the lease table.
 func parse(output []byte, devices []string) (labels map[string]string, dropped []string, err error) {
-	if output, err = textfile.JSON(output); err == nil {
-		err = textfile.CheckUTF8(output)
-	}
-	if err != nil {
+	if output, err = textfile.JSON(output); err != nil {
 		return nil, nil, fmt.Errorf("the output is not UTF-8: %w", err)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(output))

@@ -94,12 +94,5 @@ func readSheet(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read usage sheet: %w", err)
 	}
-	text, err := textfile.Decode(data)
-	if err == nil && len(text) == 0 {
-		return "", textfile.CheckUTF8(data) // two bytes alone do not prove UTF-16, so they remove no sheet
-	}
-	if err == nil {
-		err = textfile.CheckUTF8(text)
-	}
-	return string(text), err
+	return textfile.Text(data)
 }

@@ -44,7 +44,7 @@ func TestInvalidSheetKeepsPublishedOne(t *testing.T) {
 	if got := read(); len(got) != 3 || got[""] != "11" || got["gpu0"] != "1000" || got["gpu1"] != "0" || published != 1 {
 		t.Errorf("%v, published %d times", got, published)
 	}
-	write("host.d/gpu1.md", "\xff\xfe")
+	write("host.d/gpu1.md", "\xff\xfd")
 	for _, err := range []error{
 		os.Remove(filepath.Join(dir, "host.md")), os.Remove(filepath.Join(dir, "host.d/gpu0.md")),
 		os.Mkdir(filepath.Join(dir, "host.d/gpu0.md"), 0o700),

@@ -60,11 +60,15 @@ func (v *caRotateCmd) Run(a *app, c *client.Client) error {
 
 // toKey rotates to the key in KeyFile.
 func (v *caRotateCmd) toKey(a *app, c *client.Client) error {
-	data, err := textfile.Read(v.KeyFile)
+	data, err := textfile.ReadFile(v.KeyFile, textfile.MaxSize)
 	if err != nil {
 		return &failure.Usage{Text: "--key-file: " + err.Error()}
 	}
-	key := strings.TrimSpace(string(data))
+	key := textfile.UTF8(data)
+	if err := textfile.Check(key, 1); err != nil {
+		return &failure.Usage{Text: fmt.Sprintf("--key-file: %s: %v", v.KeyFile, err)}
+	}
+	key = strings.TrimSpace(key)
 	if strings.ContainsFunc(key, textfile.Blank) || strings.HasPrefix(key, "RCD_CLUSTER_KEY=") {
 		return &failure.Usage{Text: fmt.Sprintf("%q contains more than a key; write only the key into it", v.KeyFile)}
 	}

@@ -9,7 +9,6 @@ import (
 	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/pki"
-	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -69,7 +68,7 @@ func (v *issuerSetCmd) Run(a *app, c *client.Client) error {
 		Provider: wire.Provider{URL: v.URL, Client: v.Client, ClientSecret: v.ClientSecret, Scopes: v.Scope}, NameClaim: v.NameClaim, Require: v.Require, FixedNames: v.FixedNames,
 	}
 	if v.CA != "" {
-		data, err := textfile.Read(v.CA)
+		data, err := pki.ReadPEM(v.CA)
 		if err != nil {
 			return &failure.Usage{Text: "--ca: " + err.Error()}
 		}

@@ -271,11 +271,14 @@ func (c *serveCmd) webhookSecret() (string, error) {
 	if c.WebhookURL == "" {
 		return "", errSecretAlone
 	}
-	raw, err := os.ReadFile(c.WebhookSecretFile)
+	raw, err := textfile.ReadFile(c.WebhookSecretFile, textfile.MaxSize)
 	if err != nil {
 		return "", fmt.Errorf("read --webhook-secret-file: %w", err)
 	}
-	secret := textfile.Secret(raw)
+	secret, err := textfile.Secret(raw)
+	if err != nil {
+		return "", fmt.Errorf("--webhook-secret-file %s: %w", c.WebhookSecretFile, err)
+	}
 	if secret == "" {
 		return "", fmt.Errorf("--webhook-secret-file %s is empty; write a secret of at least 16 bytes to it, for example from: openssl rand -hex 32", c.WebhookSecretFile)
 	}

@@ -145,7 +145,10 @@ func ReadFile(path string) (File, error) {
 	if path == "" {
 		return file, nil
 	}
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadFile(path, yamlconf.MaxSize)
+	if bytes.HasPrefix(data, []byte(loginsHeader)) { // a stored name can contain U+FFFD
+		data = []byte(yamlconf.EscapeReplacements(string(data)))
+	}
 	if err == nil {
 		err = yamlconf.DecodeLoose(path, data, &file)
 	}
@@ -326,10 +329,12 @@ func LoginsPath(env func(string) string) string {
 	return filepath.Join(filepath.Dir(path), "logins.yaml")
 }
 
+const loginsHeader = "# Written by rc login.\n"
+
 // Store replaces the file at LoginsPath.
 func Store(path string, logins File) error {
 	var text bytes.Buffer
-	text.WriteString("# Written by rc login.\n")
+	text.WriteString(loginsHeader)
 	if err := yamlconf.Encode(&text, logins); err != nil {
 		return err
 	}

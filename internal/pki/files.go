@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -49,13 +50,31 @@ type files struct {
 	current   *tls.Certificate
 }
 
+// ReadPEM returns the text of a file with PEM blocks. Errors contain the path.
+func ReadPEM(path string) ([]byte, error) {
+	data, err := textfile.ReadFile(path, textfile.MaxSize)
+	if err != nil {
+		return nil, err
+	}
+	text := textfile.Decode(data)
+	inBlock := false // the text between blocks is a comment, but a NUL byte can hide a block
+	for i, line := range strings.Split(text, "\n") {
+		inBlock = inBlock || strings.HasPrefix(line, "-----BEGIN ")
+		if err := textfile.Check(line, i+1); err != nil && (inBlock || strings.Contains(line, "\x00")) {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		inBlock = inBlock && !strings.HasPrefix(line, "-----END ")
+	}
+	return []byte(text), nil
+}
+
 // read sets the certificate if the files have changed. After an error the certificate is the same.
 func (f *files) read() error {
-	cert, err := textfile.Read(f.cert)
+	cert, err := ReadPEM(f.cert)
 	if err != nil {
 		return err
 	}
-	key, err := textfile.Read(f.key)
+	key, err := ReadPEM(f.key)
 	if err != nil {
 		return err
 	}

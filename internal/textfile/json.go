@@ -4,31 +4,28 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"unicode/utf8"
 )
 
-// JSON is Decode for JSON. It also removes a code fence, and replaces every Blank character outside of
-// strings by a space. Valid JSON is returned as it is. The syntax is not checked; see JSONError.
+// JSON is Text for JSON. It also replaces every Blank character outside of strings by a space. Valid JSON
+// in UTF-8 is returned as it is, because programs send any string. For syntax errors, see JSONError.
 func JSON(data []byte) ([]byte, error) {
-	if json.Valid(data) {
+	if utf8.Valid(data) && json.Valid(data) {
 		return data, nil
 	}
-	data, err := Decode(data)
+	decoded, err := Text(data)
 	if err != nil {
 		return nil, err
 	}
-	data = Unfence(data)
-	text := make([]byte, 0, len(data))
+	text := make([]byte, 0, len(decoded))
 	quoted, escaped := false, false
-	for len(data) > 0 {
-		r, size := utf8.DecodeRune(data)
+	for _, r := range decoded {
 		if !quoted && r != '\n' && Blank(r) {
-			text = append(text, ' ')
-		} else {
-			text = append(text, data[:size]...)
+			r = ' '
 		}
+		text = utf8.AppendRune(text, r)
 		quoted, escaped = quoted != (r == '"' && !escaped), quoted && r == '\\' && !escaped
-		data = data[size:]
 	}
 	return text, nil
 }
@@ -57,4 +54,9 @@ func JSONError(text []byte, err error) error {
 		return errorAt(text, at, "found the character %q (%[1]U) outside of a string; remove it", r)
 	}
 	return errorAt(text, at, "%v", syntax)
+}
+
+// errorAt returns an error about the line that contains the byte at an offset of text.
+func errorAt(text []byte, offset int, format string, args ...any) error {
+	return &Error{Line: 1 + bytes.Count(text[:offset], []byte("\n")), What: fmt.Sprintf(format, args...)}
 }

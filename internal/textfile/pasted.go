@@ -43,12 +43,19 @@ func Token(text string) string {
 }
 
 // Secret returns the secret in the content of a file, without the end of its line. Only a line of
-// printable ASCII is converted by Decode, because a secret can also be random bytes.
-func Secret(data []byte) string {
-	if text, err := Decode(data); err == nil {
-		if line := strings.TrimRight(string(text), "\n"); !strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' }) {
-			return line
-		}
+// printable ASCII is decoded, because a secret can also be random bytes. A line that NUL bytes
+// interrupt could be either, so it is an *Error.
+func Secret(data []byte) (string, error) {
+	printable := func(text string) bool {
+		return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 	}
-	return strings.TrimRight(string(data), "\r\n")
+	if line := strings.TrimRight(unixLines(UTF8(data)), "\n"); printable(line) {
+		return line, nil
+	}
+	raw := strings.TrimRight(string(data), "\r\n")
+	const marksAndEnds = "\uFFFD\r\n" // Trim treats the bytes of a mark as U+FFFD
+	if strings.Contains(raw, "\x00") && printable(strings.Trim(strings.ReplaceAll(raw, "\x00", ""), marksAndEnds)) {
+		return "", Check("\x00", 1)
+	}
+	return raw, nil
 }

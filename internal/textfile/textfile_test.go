@@ -2,9 +2,12 @@ package textfile
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -12,6 +15,21 @@ import (
 
 	"pgregory.net/rapid"
 )
+
+func inUTF16(order binary.ByteOrder, text string) []byte {
+	data, _ := binary.Append(nil, order, utf16.Encode([]rune(text)))
+	return data
+}
+
+// unsupported returns text in the encodings that only a guess could recognize, and in UTF-32.
+func unsupported(text string) (forms [][]byte) {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		bare, _ := binary.Append(nil, order, []rune(text))
+		marked, _ := binary.Append(nil, order, []rune(byteOrderMark+text))
+		forms = append(forms, inUTF16(order, text), bare, marked)
+	}
+	return forms
+}
 
 // saved returns text in each form in which a program can store it.
 func saved(text string) map[string][]byte {
@@ -21,8 +39,7 @@ func saved(text string) map[string][]byte {
 			text := start + strings.ReplaceAll(text, "\n", end)
 			forms["UTF-8 "+name+mark] = []byte(text)
 			for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-				forms["UTF-16 "+order.String()+" "+name+mark], _ = binary.Append(nil, order, utf16.Encode([]rune(text)))
-				forms["UTF-32 "+order.String()+" "+name+mark], _ = binary.Append(nil, order, []rune(text))
+				forms["UTF-16 "+order.String()+" "+name+mark] = inUTF16(order, byteOrderMark+text)
 			}
 		}
 	}
@@ -33,7 +50,7 @@ func TestEveryEncodingGivesTheSameText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringMatching(`[a-z#{][\n\t -~é\x{a0}名😀]{0,40}`).Draw(t, "text")
 		for form, data := range saved(text) {
-			if got, err := Decode(data); err != nil || string(got) != text {
+			if got, err := Text(data); err != nil || got != text {
 				t.Fatalf("%s: got %q, %v", form, got, err)
 			}
 		}
@@ -41,12 +58,39 @@ func TestEveryEncodingGivesTheSameText(t *testing.T) {
 }
 
 func TestUnreadableTextIsReportedWithItsLine(t *testing.T) {
-	_, cut := Decode([]byte("\xff\xfea\x00\n\x00b"))
-	_, half := Decode([]byte("\xff\xfea\x00\n\x00\x00\xd8b\x00"))
-	for want, err := range map[string]error{"cut off": cut, "UTF-16": half, "0xE9 is not UTF-8": CheckUTF8([]byte("é\ncaf\xe9"))} {
-		if at := (*Error)(nil); !errors.As(err, &at) || at.Line != 2 || !strings.Contains(at.What, want) {
-			t.Errorf("got %v, want line 2 and %q", err, want)
+	for data, want := range map[string]string{
+		"\xff\xfea\x00\n\x00b":             "U+FFFD",
+		"\xff\xfea\x00\n\x00\x00\xd8b\x00": "U+FFFD",
+		"é\ncaf\uFFFD":                     "U+FFFD",
+		"é\rcaf\xe9":                       "0xE9 is not UTF-8",
+		"\uFEFFé\r\ncaf\xe9":               "0xE9 is not UTF-8",
+		"a\nb\x00\n\x00":                   "NUL",
+	} {
+		_, err := Text([]byte(data))
+		if at, ok := errors.AsType[*Error](err); !ok || at.Line != 2 || !strings.Contains(at.What, want) {
+			t.Errorf("%q: got %v, want line 2 and %q", data, err, want)
 		}
+	}
+}
+
+// A secret in such an encoding must not count as random bytes, which would give another secret.
+func TestNoEncodingIsGuessed(t *testing.T) {
+	for _, data := range slices.Concat(unsupported("a secret"), unsupported("a secret\r\n")) {
+		if got, err := Text(data); err == nil {
+			t.Errorf("%q: got the text %q", data, got)
+		}
+		if got, err := Secret(data); err == nil {
+			t.Errorf("%q: got the secret %q", data, got)
+		}
+	}
+}
+
+func TestReadingStopsAtTheLimit(t *testing.T) {
+	if _, err := ReadAll(rand.Reader, 1<<20); !errors.Is(err, SizeError(1<<20)) {
+		t.Errorf("an endless file: got %v", err)
+	}
+	if data, err := ReadAll(io.LimitReader(rand.Reader, 1<<20), 1<<20); err != nil || len(data) != 1<<20 {
+		t.Errorf("a file at the limit: got %d bytes, %v", len(data), err)
 	}
 }
 
@@ -56,9 +100,6 @@ func TestJSONChangesNoString(t *testing.T) {
 		quoted, _ := json.Marshal(value)
 		blank := rapid.SampledFrom([]string{"", "\t", "\u00a0", "\u202f", "\u200b", "\n"}).Draw(t, "blank")
 		text := strings.Join([]string{"{", `"k"`, ":", string(quoted), "}"}, blank)
-		if rapid.Bool().Draw(t, "fence") {
-			text = "```json\n" + text + "\n```\n"
-		}
 		for form, data := range saved(text) {
 			var got map[string]string
 			clean, err := JSON(data)
@@ -108,21 +149,21 @@ func FuzzDecode(f *testing.F) {
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		text, err := Decode(data)
+		text, err := Text(data)
 		if err != nil {
 			return
 		}
-		if bytes.Contains(text, []byte("\r")) || bytes.HasPrefix(text, []byte(byteOrderMark)) || utf8.Valid(text) != (CheckUTF8(text) == nil) {
+		if !utf8.ValidString(text) || strings.ContainsAny(text, "\r\x00\uFFFD") || strings.HasPrefix(text, byteOrderMark) {
 			t.Fatalf("got %q", text)
 		}
-		if clean := utf8.Valid(data) && !bytes.ContainsAny(data, "\x00\r"+byteOrderMark); clean && !bytes.Equal(text, data) {
+		if clean := utf8.Valid(data) && !bytes.ContainsAny(data, "\x1a\r"+byteOrderMark); clean && text != string(data) {
 			t.Fatalf("a clean text became %q", text)
 		}
 	})
 }
 
 func FuzzJSON(f *testing.F) {
-	for _, text := range []string{`{"a":"\""}`, "```\n{\u00a0}\n```", "[1,]", "{“"} {
+	for _, text := range []string{`{"a":"\""}`, "{\u00a0}", "[1,]", "{“"} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -130,7 +171,7 @@ func FuzzJSON(f *testing.F) {
 		if err == nil {
 			err = JSONError(text, json.Unmarshal(text, new(json.RawMessage)))
 		}
-		if (err == nil) != json.Valid(text) || (json.Valid(data) && !bytes.Equal(text, data)) {
+		if (err == nil) != json.Valid(text) || (utf8.Valid(data) && json.Valid(data) && !bytes.Equal(text, data)) {
 			t.Fatalf("got %q, %v", text, err)
 		}
 	})
@@ -147,12 +188,12 @@ func FuzzPasted(f *testing.F) {
 
 func TestSecretsThatAreNoTextKeepTheirBytes(t *testing.T) {
 	for form, data := range saved("a secret.\n") {
-		if got := Secret(data); got != "a secret." {
+		if got, err := Secret(data); err != nil || got != "a secret." {
 			t.Errorf("%s: got %q", form, got)
 		}
 	}
-	for _, random := range []string{"a\rb", "\xff\xfe\x93\x17\x05\x88"} {
-		if got := Secret([]byte(random + "\n")); got != random {
+	for _, random := range []string{"a\rb", "a\n\x1a", "\x93a\x00\x17\x88", "\xff\xfe\x93\x17\x05\x88"} {
+		if got, err := Secret([]byte(random + "\n")); err != nil || got != random {
 			t.Errorf("%q: got %q", random, got)
 		}
 	}

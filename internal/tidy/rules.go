@@ -66,7 +66,7 @@ var owners = map[string][]string{
 	"golang.org/x/sys":                         {anyone},
 	"golang.org/x/term":                        {"cmd/rc/internal/term"},
 	"github.com/buildkite/terminal-to-html/v3": {"web"},
-	"golang.org/x/text":                        {"internal/filename"},
+	"golang.org/x/text":                        {"internal/filename", "internal/textfile"},
 	"golang.org/x/oauth2":                      {"internal/signin", "controller/internal/idtoken"},
 	"github.com/coreos/go-oidc/v3":             {"controller/internal/idtoken"},
 	"github.com/zitadel/oidc/v3":               {testsOnly},

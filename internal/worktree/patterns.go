@@ -46,11 +46,8 @@ func (p *patterns) with(data []byte, dir string) *patterns {
 	if len(data) == 0 {
 		return p
 	}
-	if text, err := textfile.UTF8(data); err == nil {
-		data = text
-	}
 	var adds, removes, leads []byte
-	for line := range strings.SplitSeq(string(data), "\n") {
+	for line := range strings.SplitSeq(textfile.UTF8(data), "\n") {
 		switch {
 		case strings.HasPrefix(line, "!"):
 			adds = append(adds, line...)

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/git-pkgs/gitignore"
 
@@ -23,9 +22,7 @@ var (
 // nothing. Git accepts such lines silently, but here they would upload files that the user meant to
 // exclude.
 func parseRcignore(data []byte) (text []byte, doubts []string, err error) {
-	if data, err = textfile.UTF8(data); err != nil {
-		return nil, nil, err
-	}
+	data = []byte(textfile.UTF8(data))
 	// Normalize line endings unless the file uses Unix newlines. In that case \r can be part of a
 	// pattern, because macOS creates files named "Icon\r".
 	if bytes.Count(data, []byte("\n")) == bytes.Count(data, []byte("\r\n")) {
@@ -33,6 +30,9 @@ func parseRcignore(data []byte) (text []byte, doubts []string, err error) {
 	}
 	for i, line := range strings.Split(string(data), "\n") {
 		line = cleanPattern(strings.TrimSuffix(line, "\r"))
+		if err := textfile.Check(line, i+1); err != nil {
+			return nil, nil, err
+		}
 		if doubt := doubtAbout(line); doubt != "" {
 			doubts = append(doubts, fmt.Sprintf("line %d: %q %s", i+1, line, doubt))
 		}
@@ -66,8 +66,6 @@ func cleanPattern(line string) string {
 // the pattern looks correct.
 func doubtAbout(pattern string) string {
 	switch {
-	case !utf8.ValidString(pattern):
-		return "is not UTF-8; save the file as UTF-8"
 	case lateComment().MatchString(pattern):
 		return "is one pattern; put a comment on its own line"
 	case windowsSeparator().MatchString(pattern):

@@ -18,7 +18,6 @@ func TestARcignoreWorksAsTypedOrHasANote(t *testing.T) {
 		{"./a", "Icon d/a x y", ""},
 		{"a\n! ./d/a", "Icon d/a x y", ""},
 		{"# caf\xe9\na", "Icon d/ x y", ""},
-		{"\ncaf\xe9", all, `".rcignore", line 2: "caf\xe9" is not UTF-8`},
 		{"a # large", all, "its own line"},
 		{`d\a`, all, "use / instead"},
 		{`d\*.pt`, all, "use / instead"},

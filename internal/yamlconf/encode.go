@@ -95,6 +95,9 @@ var notText = map[string]bool{
 	"y": true, "n": true, "null": true, "nan": true, "inf": true,
 }
 
+// EscapeReplacements escapes U+FFFD, which Parse refuses, in YAML that has it only within double quotes.
+func EscapeReplacements(text string) string { return strings.ReplaceAll(text, "\uFFFD", `\ufffd`) }
+
 func scalar(token json.Token) string {
 	switch v := token.(type) {
 	case nil:
@@ -105,7 +108,7 @@ func scalar(token json.Token) string {
 		if plain().MatchString(v) && !strings.HasSuffix(v, " ") && !notText[strings.ToLower(v)] {
 			return v
 		}
-		return strconv.Quote(v) // also escapes invisible characters, in the syntax of YAML
+		return EscapeReplacements(strconv.Quote(v)) // Quote escapes invisible characters, in the syntax of YAML
 	}
 	return fmt.Sprint(token) // a boolean or a number
 }

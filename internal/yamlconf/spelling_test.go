@@ -82,7 +82,7 @@ func TestEverySpellingOfAFileGivesTheSameValues(t *testing.T) {
 			text = strings.Replace(text, "_", pick(" ", "\t", "\u00a0", "\u202f", " \u200b"), 1)
 			text = strings.Replace(text, "~", pick("", " ", "\t", "\u00a0", "\u200b"), 1)
 		}
-		text = fmt.Sprintf(pick("%s", "```yaml\n%s```\n", "---\n%s...\n"), text)
+		text = fmt.Sprintf(pick("%s", "---\n%s...\n"), text)
 		text = strings.ReplaceAll(text, "\n", pick("\n", "\r\n", "\r"))
 		for _, data := range [][]byte{[]byte(text), []byte("\uFEFF" + text), inUTF16(text)} {
 			var got config
@@ -95,19 +95,16 @@ func TestEverySpellingOfAFileGivesTheSameValues(t *testing.T) {
 
 func TestDoubtfulFilesGetTheCauseAndTheLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"text: a\nwait: 24:00":               `f:2: "24:00"`,
-		"text: a\nenabled: maybe":            `f:2: "maybe"`,
-		"text: a\nbytes: 3 apples":           `f:2: "3 apples"`,
-		"labels:\n  a:\n\tb: 1":              "f:3: the meaning of the indentation depends on the width of a tab",
-		"```yaml\ntext: a":                   "f:1: found a Markdown code fence",
-		"text: a\n```":                       "f:2: found a Markdown code fence",
-		"count: 1\ntext:a\nwait: 1s":         "f:2: a key needs a colon and a space",
-		"text = a":                           "f:1: found KEY=VALUE",
-		"// note\ntext: a":                   "f:1: a comment starts with #",
-		"text: a\ncount: 1.000":              "f:2: 1.000 is read as 1;",
-		"text: a\nlabels: {cuda: 12,4}":      `f:2: "4" has no value`,
-		"# caf\xe9\ntext: caf\xe9":           "f:2: the line is not UTF-8",
-		string(inUTF16("text: a\n")) + "a:b": "f:2: the text starts as UTF-16",
+		"text: a\nwait: 24:00":          `f:2: "24:00"`,
+		"text: a\nenabled: maybe":       `f:2: "maybe"`,
+		"text: a\nbytes: 3 apples":      `f:2: "3 apples"`,
+		"labels:\n  a:\n\tb: 1":         "f:3: the meaning of the indentation depends on the width of a tab",
+		"```yaml\ntext: a\n```":         "f:1: ",
+		"count: 1\ntext:a\nwait: 1s":    "f:2: a key needs a colon and a space",
+		"text = a":                      "f:1: found KEY=VALUE",
+		"// note\ntext: a":              "f:1: a comment starts with #",
+		"text: a\ncount: 1.000":         "f:2: 1.000 is read as 1;",
+		"text: a\nlabels: {cuda: 12,4}": `f:2: "4" has no value`,
 	} {
 		d, err := Parse("f", []byte(text))
 		if err == nil {
@@ -118,6 +115,24 @@ func TestDoubtfulFilesGetTheCauseAndTheLine(t *testing.T) {
 		}
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %q, want %s", text, err, want)
+		}
+	}
+}
+
+func TestOnlyCommentsCanHaveAnotherEncoding(t *testing.T) {
+	for _, damage := range []string{"\xe9", "\x00", "\uFFFD"} {
+		for _, form := range []string{"text: un caf?", `text: "no #3 caf?"`, "text: a#?", "text: 'a\n  # ?'", "text: |\n  # ?", "labels: {?a: b}"} {
+			text := "# ?\n" + form
+			err := Decode("f", []byte(strings.ReplaceAll(text, "?", damage)), &values{})
+			if at, ok := errors.AsType[*Error](err); !ok || at.Line != 1+strings.Count(text, "\n") || !strings.HasSuffix(at.What, "save it as UTF-8") {
+				t.Errorf("%q with %q: got %v, want a refusal of the last line", text, damage, err)
+			}
+		}
+		var got values
+		text := strings.ReplaceAll("# ?\ntext: |- # ?\n  a\n# ?\nlabels: { # ?\n  b: 'c' } # ?\n  # ?\ncount: 1 # ?", "?", damage)
+		want := values{Text: "a", Labels: map[string]string{"b": "c"}, Count: 1}
+		if err := Decode("f", []byte(text), &got); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: got %+v, %v", text, got, err)
 		}
 	}
 }

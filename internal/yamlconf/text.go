@@ -1,6 +1,7 @@
 package yamlconf
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 	"sync"
@@ -19,7 +20,8 @@ type spacer struct {
 	flow   int  // open brackets and braces
 	block  int  // the lines with more indentation belong to a block scalar; -1: there is none
 	tabbed int  // the first line that is indented with a tab, or 0
-	broken int  // the first line with bytes that are not UTF-8 outside of a comment, or 0
+
+	damage error // the first error of textfile.Check outside of a comment
 }
 
 // blockStart matches the rest of a line that starts a block scalar.
@@ -33,18 +35,20 @@ func respace(text string, tab int) *spacer {
 			s.out.WriteByte('\n')
 		}
 		indent := len(line) - len(strings.TrimLeft(line, " "))
+		comment := ""
 		if s.block >= 0 && (indent > s.block || indent == len(line)) {
 			s.out.WriteString(line)
-			continue
+		} else {
+			s.block = -1
+			comment = s.line(i+1, line)
 		}
-		s.block = -1
-		s.line(i+1, line)
+		s.damage = cmp.Or(s.damage, textfile.Check(strings.TrimSuffix(line, comment), i+1))
 	}
 	return s
 }
 
-// line writes a line that is not part of a block scalar.
-func (s *spacer) line(number int, rest string) {
+// line writes a line that is not part of a block scalar, and returns its comment.
+func (s *spacer) line(number int, rest string) (comment string) {
 	column, parent := 0, 0 // parent is the column of the last key or dash
 	leading := true        // the line has only indentation and dashes so far
 	start := true          // a key or a value can start here
@@ -56,9 +60,6 @@ func (s *spacer) line(number int, rest string) {
 		r, size := utf8.DecodeRuneInString(rest)
 		next, _ := utf8.DecodeRuneInString(rest[size:])
 		last := size == len(rest) || textfile.Blank(next) // of a word
-		if r == utf8.RuneError && size == 1 && s.broken == 0 {
-			s.broken = number
-		}
 		switch {
 		case s.quote != 0:
 			backslashEscape := s.quote == '"' && r == '\\'
@@ -74,7 +75,7 @@ func (s *spacer) line(number int, rest string) {
 			startsComment := strings.HasPrefix(after, "#") && strings.TrimFunc(blanks, textfile.Invisible) != ""
 			if after == "" || startsComment {
 				write(strings.Repeat(" ", utf8.RuneCountInString(blanks)) + after)
-				return
+				return after
 			}
 			rest = after
 			if !start && after[0] != ':' && (s.flow == 0 || !strings.ContainsRune(",]}", rune(after[0]))) {
@@ -95,7 +96,7 @@ func (s *spacer) line(number int, rest string) {
 			continue
 		case r == '#' && column == 0:
 			write(rest)
-			return
+			return rest
 		case column == 0 && strings.HasPrefix(rest, "--- "):
 			size = len("---")
 		case (r == '-' || r == '?') && leading && last:
@@ -116,6 +117,7 @@ func (s *spacer) line(number int, rest string) {
 			start = true
 		case start && s.flow == 0 && (r == '|' || r == '>') && blockStart().MatchString(rest):
 			s.block, size = parent, len(rest)
+			_, comment, _ = strings.Cut(rest, "#")
 		default:
 			if start && (r == '"' || r == '\'') {
 				s.quote = r
@@ -128,6 +130,7 @@ func (s *spacer) line(number int, rest string) {
 		write(rest[:size])
 		rest = rest[size:]
 	}
+	return comment
 }
 
 // mistakes are forms of a line that the parser reports with a message that does not help.
@@ -135,7 +138,6 @@ var mistakes = []struct {
 	form string // a regular expression
 	what string
 }{
-	{"^ *```", "found a Markdown code fence; remove it and any text outside it"},
 	{`^ *(//|;)`, "a comment starts with #"},
 	{`^ *[–—•−] `, "a list item must start with a plain hyphen (-)"},
 	{`^[ -]*(export )?[\w-]+ *=`, "found KEY=VALUE; write KEY: VALUE"},

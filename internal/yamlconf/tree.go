@@ -71,25 +71,22 @@ type Document struct {
 	tagLine int      // of the first tag that YAML does not define, or 0
 }
 
-// Parse parses the only document in data, in any encoding of package textfile. Tabs and no-break spaces
+// Parse parses the only document in data, by the rules of package textfile. Tabs and no-break spaces
 // between values count as spaces. Errors are an *Error or ErrTooLarge; path is used only for them.
 func Parse(path string, data []byte) (*Document, error) {
 	if len(data) > MaxSize {
 		return nil, fmt.Errorf("%s: %w: %d bytes, at most %d", path, ErrTooLarge, len(data), MaxSize)
 	}
-	data, err := textfile.Decode(data)
-	if at := (*textfile.Error)(nil); errors.As(err, &at) {
-		return nil, &Error{Path: path, Line: at.Line, What: at.What}
-	}
-	source := string(textfile.Unfence(data))
+	source := textfile.Decode(data)
+	var err error
 	var found *Document
 	// The width of a tab is unknown. The document is clear if all widths that are valid give the same values.
 	for _, tab := range []int{2, 4, 8} {
 		s := respace(source, tab)
-		d := &Document{path: path, text: s.out.String(), root: &node{kind: null}, anchors: map[string]*node{}}
-		if s.broken > 0 {
-			d.Noticef(s.broken, "the line is not UTF-8, so some of its characters are lost; save the file as UTF-8")
+		if at, ok := errors.AsType[*textfile.Error](s.damage); ok {
+			return nil, &Error{Path: path, Line: at.Line, What: at.What}
 		}
+		d := &Document{path: path, text: s.out.String(), root: &node{kind: null}, anchors: map[string]*node{}}
 		switch err = d.parse(); {
 		case s.tabbed == 0 && err != nil:
 			return nil, err

@@ -1,12 +1,12 @@
 package yamlconf
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 
 	"rcd/internal/textfile"
 )
@@ -57,10 +57,8 @@ func (e *Error) Error() string {
 // adds a line at the start, and keeps everything else including comments. It returns an error if
 // the key is not on a line of its own. The result is UTF-8. path is used for the error only.
 func SetKey(path string, data []byte, key, value string) ([]byte, error) {
-	if clean, err := textfile.Decode(data); err == nil {
-		if clean = textfile.Unfence(clean); !bytes.Equal(clean, bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))) {
-			data = clean
-		}
+	if clean := textfile.Decode(data); clean != strings.ReplaceAll(string(data), "\r\n", "\n") {
+		data = []byte(clean)
 	}
 	line := []byte(scalar(key) + ": " + scalar(value) + "\n")
 	at := regexp.MustCompile(`(?m)^(["']?)` + regexp.QuoteMeta(key) + `(["']?)[\pZ\t]*:.*(\r?\n|\z)`).FindIndex(data)

@@ -153,7 +153,7 @@ func (e *Each) addTableFile(path string, stdin io.Reader) error {
 
 // AddTable adds an axis for each column of a table in CSV or TSV. source names it in warnings.
 func (e *Each) AddTable(source string, file io.Reader) error {
-	text, err := fileText(file, "CSV")
+	text, err := fileText(file)
 	if err != nil {
 		return err
 	}

@@ -152,7 +152,7 @@ func TestAFileHasTheSameValuesHoweverItWasSaved(t *testing.T) {
 		"blank lines":      "\n0-9\n \t\n\na, b\n\n",
 		"spaces":           "  0-9\u00a0\n\u200ba, b\t\n",
 		"comments":         "# shards\n0-9\n#7\na, b\n",
-		"fence":            "```\n0-9\na, b\n```\n",
+		"Latin-1 comment":  "# gr\xf6\xdfe\n0-9\na, b\n",
 	} {
 		if got := parsed(t, fileFlag(t, content)).Axes[0].Values; !slices.Equal(got, []string{"0-9", "a, b"}) {
 			t.Errorf("%s: %q", name, got)

@@ -33,7 +33,7 @@ func encodings(text string) map[string]string {
 			saved, name := mark+strings.ReplaceAll(text, "\n", end), fmt.Sprintf(" %+q", mark+end)
 			forms["UTF-8"+name] = saved
 			for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-				wide, _ := binary.Append(nil, order, utf16.Encode([]rune(saved)))
+				wide, _ := binary.Append(nil, order, utf16.Encode([]rune("\ufeff"+saved)))
 				forms["UTF-16 "+order.String()+name] = string(wide)
 			}
 		}
@@ -59,7 +59,6 @@ func TestATableHasTheSameRowsHoweverItWasSaved(t *testing.T) {
 		"empty middle column": strings.NewReplacer("model|", "model||", "ße|", "ße||", "|0.5", "||0.5", "vit|", "vit||").Replace(plain),
 		"empty rows":          "\n \t\n||\n" + strings.Replace(plain, "vit", "\n||\n  \n\"\"|\"\"|\"\"\nvit", 1) + "||\n||\n\n",
 		"spaces":              strings.NewReplacer("|", "| ", "model", " model\u00a0", "vit", "vit ").Replace(plain),
-		"fence":               "```csv\n" + plain + "```\n",
 		"end of file":         plain + "\x1a",
 	} {
 		for _, separator := range []string{",", ";", "\t"} {
@@ -236,7 +235,7 @@ func FuzzSheet(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, data string) {
-		text, err := fileText(strings.NewReader(data), "CSV")
+		text, err := fileText(strings.NewReader(data))
 		if err != nil {
 			return
 		}

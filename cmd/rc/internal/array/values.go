@@ -1,7 +1,6 @@
 package array
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -155,39 +154,28 @@ func rangeValues(item, first, last, step, atOnce string, room int) ([]string, er
 	return values, nil
 }
 
-// maxFileBytes ends the reading of a wrong file, such as a checkpoint. No request can be as large.
-const maxFileBytes = 16 << 20
-
-// fileText returns the text of a file, with \n at the end of its lines. format names what it should contain.
-func fileText(file io.Reader, format string) (string, error) {
-	data, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1))
+// fileText returns the text of a table, with \n at the end of its lines.
+func fileText(file io.Reader) (string, error) {
+	data, err := textfile.ReadAll(file, textfile.MaxSize)
 	if err != nil {
 		return "", err
 	}
-	if len(data) > maxFileBytes {
-		return "", fmt.Errorf("the file exceeds %d MiB; use a smaller file with %s", maxFileBytes>>20, format)
+	text, err := textfile.Text(data)
+	if err != nil {
+		return "", fmt.Errorf("%w (in a spreadsheet, save it as CSV UTF-8)", err)
 	}
-	if data, err = textfile.Decode(data); err != nil {
-		return "", err
-	}
-	if bytes.IndexByte(data, 0) >= 0 { // also a workbook
-		return "", fmt.Errorf("the file is not text; save it as %s", format)
-	}
-	if err := textfile.CheckUTF8(data); err != nil {
-		return "", err
-	}
-	const endOfFile = "\x1a" // copy of Windows appends it
-	return strings.TrimSuffix(string(textfile.Unfence(data)), endOfFile), nil
+	return text, nil
 }
 
 // fileValues returns the lines of a file without the space around them, and how many comments it has left out.
 func fileValues(file io.Reader) (values []string, comments int, err error) {
-	text, err := fileText(file, "text, one value per line")
+	data, err := textfile.ReadAll(file, textfile.MaxSize)
 	if err != nil {
 		return nil, 0, err
 	}
-	room := model.MaxValuesBytes
-	for line := range strings.Lines(text) {
+	room, number := model.MaxValuesBytes, 0
+	for line := range strings.Lines(textfile.Decode(data)) {
+		number++
 		switch line = strings.TrimFunc(line, textfile.Blank); {
 		case line == "":
 		case line[0] == '#':
@@ -195,6 +183,9 @@ func fileValues(file io.Reader) (values []string, comments int, err error) {
 		case len(values) == model.MaxMembers:
 			return nil, 0, errTooMany
 		default:
+			if err := textfile.Check(line, number); err != nil {
+				return nil, 0, err
+			}
 			if strings.HasPrefix(line, `\#`) {
 				line = line[1:]
 			}

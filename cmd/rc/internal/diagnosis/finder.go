@@ -230,8 +230,8 @@ func readText(name string) string {
 	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	text, _ := textfile.Read(name) // the hint is less specific without it
-	return string(text)
+	data, _ := textfile.ReadFile(name, textfile.MaxSize) // the hint is less specific without it
+	return textfile.Decode(data)
 }
 
 func describeFile(name string) File {

@@ -3,13 +3,10 @@ package envfile
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"rcd/internal/textfile"
 )
@@ -37,7 +34,7 @@ func SelectsGPUs(name string) bool {
 
 // Read reads a file or a pipe. Errors and the warning start with the path.
 func Read(path string) (*File, error) {
-	data, err := readLimited(path)
+	data, err := textfile.ReadFile(path, maxBytes)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		err = failed.Err
 	}
@@ -54,19 +51,6 @@ func Read(path string) (*File, error) {
 	return file, nil
 }
 
-func readLimited(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }() // it was only read
-	data, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
-	if len(data) > maxBytes {
-		return nil, fmt.Errorf("the file is larger than %d MiB; use a text file with one NAME=VALUE per line", maxBytes>>20)
-	}
-	return data, err
-}
-
 // parse returns the variables in the bytes of a file. The error is a *textfile.Error.
 func parse(data []byte) (*File, error) {
 	text, err := decode(data)
@@ -77,6 +61,13 @@ func parse(data []byte) (*File, error) {
 	size := 0
 	for line := 1; text != ""; {
 		name, v, rest, err := cutEntry(text)
+		checked := v.text
+		if err != nil { // another encoding is the likely cause
+			checked, _, _ = strings.Cut(text, "\n")
+		}
+		if damage, ok := errors.AsType[*textfile.Error](textfile.Check(checked, line)); ok {
+			return nil, &textfile.Error{Line: line, What: damage.What} // a value can contain escaped line breaks
+		}
 		if err != nil {
 			return nil, &textfile.Error{Line: line, What: err.Error()}
 		}
@@ -99,19 +90,12 @@ func parse(data []byte) (*File, error) {
 
 // decode returns the text of a file, with \n at the end of lines.
 func decode(data []byte) (string, error) {
-	data, err := textfile.Decode(data)
-	if err != nil {
-		return "", err
-	}
-	text := strings.TrimSuffix(string(data), "\x1a") // copy of Windows appends it
+	text := textfile.Decode(data)
 	refuse := func(offset int, what string) (string, error) {
 		return "", &textfile.Error{Line: 1 + strings.Count(text[:offset], "\n"), What: what}
 	}
 	if strings.HasPrefix(text, `{\rtf`) { // the default of TextEdit
 		return refuse(0, "the file is rich text; save it as plain text")
-	}
-	if at := strings.IndexByte(text, 0); at >= 0 { // >> of PowerShell appends UTF-16 to any file
-		return refuse(at, "the file is not text, or mixes encodings; save it as UTF-8")
 	}
 	if at := strings.IndexAny(text, "\u2028\u2029"); at >= 0 { // some editors show a new line, others do not
 		return refuse(at, "found a Unicode line separator; replace it with a plain line break")
@@ -144,9 +128,6 @@ func cutEntry(text string) (name string, v value, rest string, err error) {
 	}
 	if v, rest, err = cutValue(text[len(left)+1:], exported); err != nil {
 		return "", value{}, "", err
-	}
-	if !utf8.ValidString(v.text) {
-		return "", value{}, "", errors.New("the value is not UTF-8; save the file as UTF-8")
 	}
 	return words[0], v, rest, nil
 }

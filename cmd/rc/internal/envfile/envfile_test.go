@@ -70,7 +70,7 @@ func TestEachEditorSavesTheSameVariables(t *testing.T) {
 	for _, end := range []string{"\n", "\r\n", "\r", "\r\r\n"} {
 		for _, form := range []string{text, text + "\n", "\ufeff" + text, text + "\n\x1a"} {
 			form = strings.ReplaceAll(form, "\n", end)
-			for _, data := range []string{form, wide(binary.LittleEndian, form), wide(binary.BigEndian, form)} {
+			for _, data := range []string{form, wide(binary.LittleEndian, "\ufeff"+form), wide(binary.BigEndian, "\ufeff"+form)} {
 				if file, err := parse([]byte(data)); err != nil || !maps.Equal(file.Variables, want) {
 					t.Errorf("%q: %+v, %v; want %q", data, file, err, want)
 				}
@@ -123,6 +123,7 @@ var refused = map[string]string{
 	"A=s3cret\x1b[0m":         "invisible",
 	"A=s3cret\xe9":            "UTF-8",
 	"A='s3cret\xe9'":          "UTF-8",
+	"A=s3cret\ufffd":          "U+FFFD",
 	"# b\u2028A=s3cret":       "line separator",
 	"A\x00=\x00s3cret\x00\n":  "mixes encodings",
 }

@@ -1,7 +1,6 @@
 package project
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"regexp"
@@ -50,7 +49,7 @@ func (s *section) has(key string) bool {
 
 // parse parses a file. Errors begin with the name and the line.
 func parse(name string, data []byte) (*file, error) {
-	doc, err := yamlconf.Parse(name, bytes.TrimSuffix(data, []byte("\x1a"))) // copy of Windows appends it
+	doc, err := yamlconf.Parse(name, data)
 	if err != nil {
 		return nil, adviseBlock(err, data)
 	}

@@ -42,8 +42,7 @@ func (f *file) checkCommands(item yamlconf.Value) error {
 // adviseBlock completes a syntax error in the line of setup.
 func adviseBlock(err error, data []byte) error {
 	at, ok := errors.AsType[*yamlconf.Error](err)
-	text, _ := textfile.Decode(data) // without a text, there is no advice
-	lines := strings.Split(string(text), "\n")
+	lines := strings.Split(textfile.Decode(data), "\n")
 	if ok && at.Line > 0 && at.Line <= len(lines) && regexp.MustCompile(`^[^#]*\bsetup: `).MatchString(lines[at.Line-1]) {
 		at.What += "; for commands with quotes, colons or brackets, " + useBlock
 	}

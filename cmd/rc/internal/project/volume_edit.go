@@ -3,13 +3,11 @@ package project
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf16"
 
 	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
@@ -56,28 +54,11 @@ func setVolumeItem(data []byte, f *file, profile string, at int, item string) (_
 	return nil, false
 }
 
-// editableText returns a file's text, and a function that restores its byte order mark and encoding.
-// UTF-32, and UTF-16 without a mark, become UTF-8.
+// editableText returns a file's text, and a function that restores its UTF-8 byte order mark. UTF-16
+// becomes UTF-8.
 func editableText(data []byte) (string, func(string) []byte) {
-	const mark = "\uFEFF"
-	text, _ := textfile.UTF8(bytes.TrimSuffix(data, []byte("\x1a"))) // parse has checked it
-	var order binary.AppendByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte(mark)):
-		return string(text), func(s string) []byte { return []byte(mark + s) }
-	case bytes.HasPrefix(data, []byte("\xff\xfe")) && !bytes.HasPrefix(data[2:], []byte{0, 0}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(data, []byte("\xfe\xff")):
-		order = binary.BigEndian
-	default:
-		return string(text), func(s string) []byte { return []byte(s) }
-	}
-	return string(text), func(s string) (encoded []byte) {
-		for _, unit := range utf16.Encode([]rune(mark + s)) {
-			encoded = order.AppendUint16(encoded, unit)
-		}
-		return encoded
-	}
+	mark := valueIf(bytes.HasPrefix(data, []byte("\uFEFF")), "\uFEFF")
+	return strings.TrimSuffix(textfile.UTF8(data), "\x1a"), func(s string) []byte { return []byte(mark + s) }
 }
 
 // descend follows keys as far as they exist. It returns the last key's line (or 0) and value.

@@ -48,7 +48,7 @@ func TestSettingAVolumeKeepsTheRestOfTheFile(t *testing.T) {
 		cases[before+after] = before + added + after
 	}
 	wide := func(text string) string { return "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00" }
-	cases[wide("defaults:\r\n")] = wide("defaults:\r\n  volume:\r\n    - out=a,b:{user}\r\n")
+	cases[wide("defaults:\r\n")] = "defaults:\r\n  volume:\r\n    - out=a,b:{user}\r\n"
 	dir := t.TempDir()
 	file := filepath.Join(dir, FileName)
 	for before, want := range cases {

@@ -123,8 +123,8 @@ func (f sentFiles) read(name string) (string, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // reading a pipe would block
 		return "", fmt.Errorf("%s is not a regular file", name)
 	}
-	data, err := textfile.Read(path)
-	return string(data), err
+	data, err := textfile.ReadFile(path, textfile.MaxSize)
+	return textfile.Decode(data), err
 }
 
 // pyproject is what matters of pyproject.toml. A nil pointer is a table that the file does not have.
