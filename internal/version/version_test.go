@@ -60,3 +60,14 @@ func TestTheTableOfVersionsHasEachReleaseWithItsLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyThisReleaseAndThePreviousOneAreSupported(t *testing.T) {
+	for reported, want := range map[string]bool{
+		"0.10.0": true, "0.10.2": true, "0.10.0-dev": true, "0.10.0-dev+fb058777.modified": true, Own("").String(): true,
+		"0.9.0": false, "0.9.0-dev+416bb32e": false, "0.1.1": false, "0.100.0": false, "dev": false, "1.0.0": false, "": false,
+	} {
+		if got := Supported(reported); got != want {
+			t.Errorf("Supported(%q) = %t, want %t", reported, got, want)
+		}
+	}
+}
