@@ -3,14 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
 
-	"rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -112,9 +109,7 @@ func (c *Client) SetQuota(ctx context.Context, user string, devices *int64) erro
 	return c.change(ctx, http.MethodPost, "/v1/quotas", wire.QuotaRequest{User: user, Devices: devices})
 }
 
-// ChangeQuota sets or removes the soft quota of a user, the hard limit, or both; for admins. Below feature
-// level 5, a cluster has no hard limits. A change of one is then refused and changes nothing, except that
-// the removal of both removes the soft quota.
+// ChangeQuota sets or removes the soft quota of a user, the hard limit, or both; for admins.
 func (c *Client) ChangeQuota(ctx context.Context, in wire.QuotaChange) error {
 	if in.Max == nil && !in.UnsetMax {
 		if in.Devices == nil && !in.UnsetDevices || in.Devices != nil && in.UnsetDevices {
@@ -122,19 +117,7 @@ func (c *Client) ChangeQuota(ctx context.Context, in wire.QuotaChange) error {
 		}
 		return c.SetQuota(ctx, in.User, in.Devices)
 	}
-	// An old controller may ignore the new fields, and then remove the soft quota. From this level on, there is none.
-	members, err := get[wire.Members](ctx, c, "/v1/members")
-	switch {
-	case err != nil:
-		return err
-	case members.FeatureLevel >= wire.LevelGroups:
-		return c.change(ctx, http.MethodPost, "/v1/quotas", in)
-	case in.UnsetDevices && in.Max == nil:
-		return c.SetQuota(ctx, in.User, nil)
-	}
-	return &APIError{Status: http.StatusConflict, Code: codeFeatureRefused, Message: fmt.Sprintf(
-		"hard limits need %s and the cluster has %d, so nothing was changed; complete the upgrade, see: rc version",
-		version.OfLevel(wire.LevelGroups), members.FeatureLevel)}
+	return c.change(ctx, http.MethodPost, "/v1/quotas", in)
 }
 
 // Usage returns the usage of each user, or with by = "host" of each host, since a time in RFC 3339 or
@@ -144,18 +127,14 @@ func (c *Client) Usage(ctx context.Context, by, since string, daily bool) (*wire
 	return get[wire.Usage](ctx, c, "/v1/usage?"+url.Values{"by": {by}, "since": {since}, "daily": {strconv.FormatBool(daily)}}.Encode())
 }
 
-// UsageBetween is Usage for the days that begin before until, which has the form of since. It fails
-// if the controller is too old for that. An empty until means no end.
+// UsageBetween is Usage for the days that begin before until, which has the form of since. An empty
+// until means no end.
 func (c *Client) UsageBetween(ctx context.Context, by, since, until string, daily bool) (*wire.Usage, error) {
 	if until == "" {
 		return c.Usage(ctx, by, since, daily)
 	}
 	query := url.Values{"by": {by}, "since": {since}, "until": {until}, "daily": {strconv.FormatBool(daily)}}
-	report, err := get[wire.Usage](ctx, c, "/v1/usage?"+query.Encode())
-	if err == nil && report.Until == nil {
-		return nil, errors.New("a controller has an older version of rcd, which ignores until; upgrade all controllers")
-	}
-	return report, err
+	return get[wire.Usage](ctx, c, "/v1/usage?"+query.Encode())
 }
 
 // Members returns the feature level of the cluster and the version of each controller, as any

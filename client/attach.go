@@ -46,7 +46,7 @@ type AttachOptions struct {
 	// ErrInputLost in this case.
 	TakenOver func()
 	// Live, if not nil, is called once, before the first output, with the offset from which on the
-	// output is new. Earlier output existed before Attach. Old hosts do not report the offset.
+	// output is new. Earlier output existed before Attach.
 	Live func(offset int64)
 }
 

@@ -34,8 +34,7 @@ func (c *Clock) Now() time.Time {
 }
 
 // record stores the Date header of a response to a read of the cluster state. It ignores other
-// responses, and all responses from older controllers, because they carry only the responding
-// controller's local time.
+// responses, because they carry only the responding controller's local time.
 func (c *Clock) record(r *call, h http.Header) {
 	if c == nil || r.method != http.MethodGet || h.Get(wire.HeaderIndex) == "" {
 		return

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,8 +28,7 @@ func (c *Client) SlotsSince(ctx context.Context, s Since) ([]wire.DeviceView, ui
 	return c.SelectDevices(ctx, wire.DeviceQuery{Slots: true}, s)
 }
 
-// SelectDevices is DevicesSince for the devices or slots that match a query. The controller selects them; from
-// an older one, it reads all.
+// SelectDevices is DevicesSince for the devices or slots that match a query.
 func (c *Client) SelectDevices(ctx context.Context, q wire.DeviceQuery, s Since) ([]wire.DeviceView, uint64, error) {
 	params := url.Values{}
 	for name, value := range map[string]string{"prefix": q.Prefix, "ids": strings.Join(q.IDs, ","), "use": string(q.Use)} {
@@ -44,16 +42,11 @@ func (c *Client) SelectDevices(ctx context.Context, q wire.DeviceQuery, s Since)
 	if q.Limit != 0 {
 		params.Set("limit", strconv.Itoa(q.Limit))
 	}
-	all, index, err := fetch[[]wire.DeviceView](ctx, c, s.read("/v1/devices", params, c.retryTimeout))
+	devices, index, err := fetch[[]wire.DeviceView](ctx, c, s.read("/v1/devices", params, c.retryTimeout))
 	if err != nil {
 		return nil, 0, err
 	}
-	// An older controller ignores the parameters.
-	devices := slices.DeleteFunc(*all, func(d wire.DeviceView) bool { return !q.Selects(&d) })
-	if q.Limit > 0 {
-		devices = devices[:min(len(devices), q.Limit)]
-	}
-	return devices, index, nil
+	return *devices, index, nil
 }
 
 // Hosts returns the device hosts, ordered by name.
@@ -130,8 +123,7 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 			q.Set(name, strconv.Itoa(n))
 		}
 	}
-	e, err := get[wire.Explain](ctx, c, "/v1/explain?"+q.Encode())
-	return aboutJob(o.JobID, e, err, func() string { return e.JobID })
+	return get[wire.Explain](ctx, c, "/v1/explain?"+q.Encode())
 }
 
 // Describe returns the details of one device.
@@ -181,11 +173,7 @@ func (c *Client) Whoami(ctx context.Context) (*wire.Whoami, error) {
 // Timeline returns what each device has done for a time such as 12h, does, and is expected to do in the
 // next hours. of is a device or a host; "" selects all devices.
 func (c *Client) Timeline(ctx context.Context, back, of string) (*wire.Timeline, error) {
-	t, err := get[wire.Timeline](ctx, c, "/v1/timeline?"+url.Values{"back": {back}, "of": {of}}.Encode())
-	if err == nil && of != "" { // an older controller returns all
-		t.Devices = slices.DeleteFunc(t.Devices, func(d wire.DeviceTimeline) bool { return d.DeviceID != of && !strings.HasPrefix(d.DeviceID, of+":") })
-	}
-	return t, err
+	return get[wire.Timeline](ctx, c, "/v1/timeline?"+url.Values{"back": {back}, "of": {of}}.Encode())
 }
 
 // Queue returns the first queued jobs in scheduling order, up to 200, and why they wait.

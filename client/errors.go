@@ -65,9 +65,6 @@ type APIError struct {
 	RequestID string
 	// Replaying is true if the cause is a controller that is replaying its Raft log.
 	Replaying bool
-	// NeedsVersion is the first version that supports the request, such as "0.9", if the controller
-	// is too old for it. It is empty if Message has more specific advice.
-	NeedsVersion string
 }
 
 // Error returns "code: message".
@@ -95,8 +92,6 @@ func (e *APIError) Is(target error) bool {
 		return e.Code == codeHoldEnded
 	case ErrHoldWaiting:
 		return e.Code == codeHoldWaiting
-	case ErrBundleUnsupported:
-		return e.Code == wire.CodeBundleUnsupported
 	case ErrBundleNoRoom:
 		return e.Code == wire.CodeBundleTooLarge || e.Code == wire.CodeBundleShareUsed || e.Code == wire.CodeDiskFull
 	case ErrBundleMissing:
@@ -116,7 +111,6 @@ const (
 	codeNotCancellable = "not_cancellable"
 	codeHoldEnded      = "hold_ended"
 	codeHoldWaiting    = "hold_waiting"
-	codeFeatureRefused = "feature_not_supported"
 )
 
 // codeUnknownRoute is the code for a request that the controller does not support. It does not mean

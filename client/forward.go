@@ -147,9 +147,6 @@ func endedOnHost(what string, end *wire.Job, stderr string) error {
 		}
 		err = fmt.Errorf("%s could not start %s: %s", end.Host(), what, cmp.Or(cause, "the cause is unknown"))
 	}
-	if end.ProgramMissing {
-		return fmt.Errorf("%w; the rcd of this host may be too old, ask its administrator to upgrade it", err)
-	}
 	if text := oneLine(stderr); text != "" {
 		return fmt.Errorf("%w (%s)", err, text)
 	}

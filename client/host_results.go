@@ -9,8 +9,7 @@ import (
 
 // HostResults lists the files that a job created or changed and that are still in its directory, on
 // the host where it last ran. The format is internal to rc. As with Copy, the host must be
-// reachable and the caller must own the job. The error can match filecopy.ErrDeleted or
-// filecopy.ErrOldHost.
+// reachable and the caller must own the job. The error can match filecopy.ErrDeleted.
 func (c *Client) HostResults(ctx context.Context, jobID string, list io.Writer) error {
 	job, err := c.submitCopy(ctx, CopyOptions{JobID: jobID})
 	if err != nil {

@@ -7,8 +7,7 @@ import (
 	"rcd/internal/login"
 )
 
-// ErrNotInJob means that RC_JOB_TOKEN is not set: the program runs outside of a job, or on a host with an older
-// version of rcd.
+// ErrNotInJob means that RC_JOB_TOKEN is not set: the program runs outside of a job.
 var ErrNotInJob = login.ErrNotInJob
 
 // ConnectAsJob returns a client that uses the token of the job in which the program runs, even if a

@@ -46,8 +46,8 @@ func (m *memberList) record(h http.Header, from string) {
 
 // usableAddresses returns which addresses to store, given those that a controller announced. from
 // is the address that responded, or "". It is always kept, because it is the only address known to
-// work from this machine. Loopback addresses announced by a remote controller are dropped: an older
-// controller that started without a network announces loopback to every machine.
+// work from this machine. Loopback addresses announced by a remote controller are dropped, because
+// they would lead this machine to itself.
 func usableAddresses(announced []string, from string) []string {
 	usable := slices.Clone(announced)
 	if from == "" {

@@ -39,8 +39,7 @@ const (
 	monitorPauseMin = time.Second
 	monitorPauseMax = 8 * time.Second
 
-	// monitorRefused is the pause after a controller rejects the long poll for a leader change, for
-	// example because it is too old to support it.
+	// monitorRefused is the pause after a controller rejects the long poll for a leader change.
 	monitorRefused = time.Minute
 )
 

@@ -12,8 +12,7 @@ import (
 
 // Profile returns a Go runtime profile of a controller. Only admins may call it. nodeID is the
 // controller's ID or address, or "" for any controller. seconds is the duration of a CPU profile,
-// from 1 to wire.MaxProfileSeconds, and is ignored for other kinds. A controller that is too old
-// returns the error code http_404.
+// from 1 to wire.MaxProfileSeconds, and is ignored for other kinds.
 func (c *Client) Profile(ctx context.Context, nodeID string, kind wire.Profile, seconds int) ([]byte, error) {
 	q := url.Values{"kind": {string(kind)}}
 	r := &call{method: http.MethodGet, retryTimeout: min(c.retryTimeout, answerTimeout)}

@@ -82,9 +82,9 @@ type LogOptions struct {
 	// Newest searches backwards for the last N commands that the filters select. The next page is then older.
 	Newest bool
 	// NoTransfers omits the steps of copies and connections, job.prune and uptime records. They do not count
-	// for N. Controllers up to version 0.6.0 ignore it.
+	// for N.
 	NoTransfers bool
-	// NoLabels omits routine label updates. They do not count for N. Older controllers ignore it.
+	// NoLabels omits routine label updates. They do not count for N.
 	NoLabels bool
 }
 
@@ -122,8 +122,7 @@ func (c *Client) Why(ctx context.Context, nodeID, id string, n int) (*wire.Why, 
 	if n > 0 {
 		q.Set("n", strconv.Itoa(n))
 	}
-	why, err := ask[wire.Why](ctx, c, nodeID, &call{path: "/v1/why/" + url.PathEscape(id) + "?" + q.Encode()})
-	return aboutJob(id, why, err, func() string { return why.ID })
+	return ask[wire.Why](ctx, c, nodeID, &call{path: "/v1/why/" + url.PathEscape(id) + "?" + q.Encode()})
 }
 
 // majority returns the members, as the node sees them that reaches the most voters: another one may be
@@ -154,7 +153,7 @@ func (c *Client) majority(ctx context.Context, without string) ([]wire.RaftPeer,
 }
 
 // PreviewRemoval returns what RemoveMember would mean for the cluster, and changes nothing; for admins.
-// It fails with quorum_lost as RemoveMember does, and with http_404 at a controller that is too old.
+// It fails with quorum_lost as RemoveMember does.
 func (c *Client) PreviewRemoval(ctx context.Context, id string) (*wire.RemovalPreview, error) {
 	path := "/v1/members/" + url.PathEscape(id) + "/removal"
 	once := &call{method: http.MethodGet, path: path, retryTimeout: c.retryTimeout, enough: anyRefused}

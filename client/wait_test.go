@@ -114,30 +114,6 @@ func TestWaitWithAPrefixKeepsItsJob(t *testing.T) {
 	})
 }
 
-func TestAnOlderControllerCannotAnswerForAnotherJob(t *testing.T) {
-	for name, respond := range map[string]http.HandlerFunc{
-		"several": func(w http.ResponseWriter, _ *http.Request) { answerError(w, 400, wire.CodeAmbiguous) },
-		"one": func(w http.ResponseWriter, _ *http.Request) {
-			answerJSON(w, 200, map[string]any{"id": "j-10", "job_id": "j-10", "job": wire.Job{ID: "j-10", State: "succeeded"}})
-		},
-	} {
-		bubble(t, func(t *testing.T, n *network) {
-			n.serve(t, "a:1", "c1", respond)
-			c, _ := n.client(t, Options{})
-			errs := map[string]error{}
-			_, errs["Job"] = c.Job(t.Context(), "j-1")
-			_, errs["WaitTerminal"] = c.WaitTerminal(t.Context(), "j-1", 0)
-			_, errs["Why"] = c.Why(t.Context(), "", "j-1", 0)
-			_, errs["Explain"] = c.Explain(t.Context(), ExplainOptions{JobID: "j-1"})
-			for method, err := range errs {
-				if !errors.Is(err, ErrNotFound) {
-					t.Errorf("%s, %s: %v, want ErrNotFound", name, method, err)
-				}
-			}
-		})
-	}
-}
-
 // longPoll is a controller that responds after a change of the job, or after the wait.
 type longPoll struct {
 	mu    sync.Mutex

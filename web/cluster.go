@@ -128,7 +128,7 @@ func (p *clusterPage) addMembers(peers []wire.RaftPeer, builds map[string]string
 func (p *clusterPage) addLog(log *wire.RaftLog, before uint64, q url.Values) {
 	for _, e := range slices.Backward(log.Entries) {
 		at, _ := time.Parse(time.RFC3339, e.Time)                                 // the first entry has none
-		e.Text = cmp.Or(e.Text, strings.Join(e.Effects, "; "), e.Summary, e.Kind) // an older controller has no text
+		e.Text = cmp.Or(e.Text, strings.Join(e.Effects, "; "), e.Summary, e.Kind) // entries from old versions have no text
 		p.Log = append(p.Log, logLine{e, at})
 	}
 	p.Gaps = log.Gaps

@@ -82,7 +82,7 @@ func serviceClass(state string) string {
 }
 
 // overviewServices returns the first services that are not stopped, and how many services it leaves out. It returns
-// none after an error, because controllers of an older version have no services.
+// none after an error, because the overview is useful without them.
 func (v *visit) overviewServices(ctx context.Context) (first []wire.Service, more int) {
 	all, _ := v.Services(ctx)
 	total := len(all)

@@ -288,7 +288,7 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 	case v.Rank != nil && (*v.Rank < 0 || *v.Rank >= len(ids)):
 		return &failure.Usage{Text: fmt.Sprintf("job %s has no rank %d; use --rank 0 to %d", view.Job.ID, *v.Rank, len(ids)-1)}
 	case v.Rank != nil:
-		err = job.LogsOfRank(a.ctx, c, ids[*v.Rank], a.stdout, v.options(a))
+		err = c.LogsWith(a.ctx, ids[*v.Rank], a.stdout, v.options(a))
 	case len(ids) > 1:
 		err = job.LogsOfRanks(a.ctx, c, &view.Job, a.stdout, v.options(a))
 	case view.Job.Interactive && term.OnTerminal(a.stdout):

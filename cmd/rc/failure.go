@@ -53,13 +53,6 @@ func (a *app) failed(err error) int {
 	if term.BrokenPipe(err) {
 		return failure.ExitFailed // the reader, such as head, has closed the pipe
 	}
-	if refusal, ok := errors.AsType[*client.APIError](err); ok && refusal.NeedsVersion != "" {
-		f := failure.Of(err)
-		f.Message = a.commandWithFlags() + " needs controllers of " + refusal.NeedsVersion + " or later"
-		f.Hint = "Ask an administrator to upgrade them"
-		a.report(f)
-		return failure.CodeOf(err)
-	}
 	var outage *client.OutageError
 	if errors.As(err, &outage) { // one line for each controller
 		f, lines := failure.Of(err), strings.Split(outage.Error(), "\n")
@@ -118,27 +111,6 @@ func (a *app) givenContext() string {
 		}
 	}
 	return ""
-}
-
-// commandWithFlags returns the command and the names of the command-specific flags that the user
-// gave, such as "rc volume list --all". It omits --output. It also omits flag values, which can be
-// long or secret.
-func (a *app) commandWithFlags() string {
-	words := []string{"rc"}
-	for _, p := range a.line.Path {
-		if p.Command != nil {
-			words = append(words, p.Command.Name)
-		}
-	}
-	for _, p := range a.line.Path {
-		if p.Flag == nil || p.Resolved || p.Flag.Name == "output" || slices.Contains(a.line.Model.Flags, p.Flag) {
-			continue
-		}
-		if name := "--" + p.Flag.Name; !slices.Contains(words, name) {
-			words = append(words, name)
-		}
-	}
-	return strings.Join(words, " ")
 }
 
 // verbIn returns the command of a command line.

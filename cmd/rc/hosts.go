@@ -38,7 +38,7 @@ func (v *hostsCmd) Run(a *app, c *client.Client) error {
 const storageTimeout = 3 * time.Second
 
 // storage returns the disks of a host, or of all hosts if host is "". It returns nil after an
-// error, for example from an older controller, because the host list is useful even without disks.
+// error, because the host list is useful even without disks.
 func (a *app) storage(c *client.Client, host string) *wire.Storage {
 	ctx, cancel := context.WithTimeout(a.ctx, storageTimeout)
 	defer cancel()

@@ -195,7 +195,6 @@ func run() int {
 	}
 	a.reportAge()
 	if err == nil {
-		a.conf.UpdateAddresses(ctx)
 		err = a.finish(failure.ExitOK)
 		a.outcome = nil
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -225,44 +224,6 @@ func refuseAsController(w http.ResponseWriter, status int, code string) {
 	w.Header().Set(wire.HeaderInstance, "00000000-0000-4000-8000-000000000000")
 	w.Header().Set(wire.HeaderNode, "c1")
 	refuse(w, status, code, "the reason; the remedy")
-}
-
-func TestOlderClustersAndHostsGetTheFilesDirectly(t *testing.T) {
-	for name, old := range map[string]func(w http.ResponseWriter, r *http.Request) bool{
-		"controller": func(w http.ResponseWriter, r *http.Request) bool {
-			unknown := strings.HasPrefix(r.URL.Path, "/v1/bundles")
-			if unknown {
-				refuseAsController(w, http.StatusNotFound, "http_404")
-			}
-			return unknown
-		},
-		"host": func(w http.ResponseWriter, r *http.Request) bool {
-			body, _ := io.ReadAll(r.Body) // after an error, the controller rejects the request
-			r.Body = io.NopCloser(bytes.NewReader(body))
-			unsupported := r.URL.Path == "/v1/jobs" && bytes.Contains(body, []byte(`"bundle"`))
-			if unsupported {
-				refuseAsController(w, http.StatusConflict, wire.CodeBundleUnsupported)
-			}
-			return unsupported
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newSyncRig(t, func(_ *syncRig, w http.ResponseWriter, r *http.Request) bool { return old(w, r) })
-			r, messages, err := s.submit(t.Context(), onGPU0)
-			if err != nil || !r.Copies || !r.Job.Files || strings.Count(messages, "warning: ") != 1 {
-				t.Errorf("%+v, %v: %s", r.Job, err, messages)
-			}
-			r, _, err = s.submit(t.Context(), client.SubmitOptions{Selector: "!none", Hosts: 2})
-			if failure.CodeOf(err) != failure.ExitUsage || failure.Of(err).Code != wire.CodeBundleUnsupported || r.Job != nil {
-				t.Errorf("on two hosts: %+v, %v", r.Job, err)
-			}
-			for _, o := range []client.SubmitOptions{{DeviceID: "box:gpu0", From: []string{"j-1"}}, {DeviceID: "box:gpu0", Results: []string{"out"}}} {
-				if r, _, err = s.submit(t.Context(), o); failure.Of(err).Code != wire.CodeBundleUnsupported || r.Job != nil {
-					t.Errorf("with %q%q: %+v, %v; want a refusal", o.From, o.Results, r.Job, err)
-				}
-			}
-		})
-	}
 }
 
 func TestInterruptedUploadSubmitsNothing(t *testing.T) {

@@ -82,7 +82,7 @@ type requester struct{ who, address, byJob string }
 func (s TransferSeries) Shorten(changes []wire.Change) (shown []wire.Change) {
 	for _, c := range changes {
 		client := requester{c.Who, c.Address, c.ByJob}
-		// Up to version 0.6.0, a controller reports only the kind.
+		// Records from versions up to 0.6.0 have only the kind.
 		acceptedCopy := c.JobKind == model.KindCopy.String() && c.Decision == wire.DecisionAccepted
 		transfer := c.Transfer || acceptedCopy
 		at, _ := time.Parse(time.RFC3339, c.Time) // without times, there are no pauses

@@ -15,7 +15,7 @@ func HostsOfRack(all []wire.Host, rack string, undrain bool) (names []string, si
 	similar = map[string][]string{}
 	for _, h := range all {
 		switch drained := h.Drain != nil; {
-		case h.Rack == rack, model.SameRack(h.Rack, rack) && drained: // an older cluster drains only the equal name
+		case h.Rack == rack, model.SameRack(h.Rack, rack) && drained: // below feature level 4, a cluster drains only the equal name
 			names = append(names, h.Name)
 		case model.RoughRackKey(h.Rack) == model.RoughRackKey(rack) && drained == undrain:
 			similar[h.Rack] = append(similar[h.Rack], h.Name)

@@ -3,7 +3,6 @@ package admin
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -52,18 +51,12 @@ func HostWithoutTokens(tokens []wire.Token, target string) string {
 // MembershipWarnings returns one line for each group of a person, with the command that removes the name.
 func MembershipWarnings(name string, groups []wire.Group) (warnings []string) {
 	for _, g := range groups {
-		others := slices.DeleteFunc(slices.Clone(g.Members), func(member string) bool { return member == name })
-		if len(others) == len(g.Members) {
+		if !slices.Contains(g.Members, name) {
 			continue
 		}
-		const shortList = 5 // which also works with older controllers
-		change := "--remove " + textfmt.ShellWord(name)
-		if len(others) <= shortList {
-			change = "--members " + textfmt.ShellWord(strings.Join(others, ","))
-		}
 		warnings = append(warnings, fmt.Sprintf(
-			"%s stays a member of %s, as does anyone who gets that name later. Remove it: rc group set %s %s",
-			name, g.Name, textfmt.ShellWord(g.Name), change))
+			"%s stays a member of %s, as does anyone who gets that name later. Remove it: rc group set %s --remove %s",
+			name, g.Name, textfmt.ShellWord(g.Name), textfmt.ShellWord(name)))
 	}
 	return warnings
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -186,41 +185,6 @@ func (conf Config) Owner(ctx context.Context, c *client.Client, claimed string) 
 	}
 	known.Store(&who.Name)
 	return human.FirstOf(who.Name, claimed), nil
-}
-
-const (
-	// addressesEvery is how often rc stores the present addresses of the controllers in its logins.
-	addressesEvery = 24 * time.Hour
-	// addressesTimeout limits the delay of the command that does it.
-	addressesTimeout = time.Second
-)
-
-// UpdateAddresses stores the present addresses of the controllers, for clusters that are too old to
-// send wire.HeaderControllers.
-func (conf Config) UpdateAddresses(ctx context.Context) {
-	path, now := login.LoginsPath(conf.Env), time.Now()
-	if info, err := os.Stat(path); err != nil || conf.Pin == (pki.Pin{}) || now.Sub(info.ModTime()) < addressesEvery {
-		return
-	}
-	if os.Chtimes(path, now, now) != nil { // not again with the next command, even if this fails
-		return
-	}
-	c, err := conf.NewClient(client.Options{})
-	if err != nil {
-		return
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, addressesTimeout)
-	defer cancel()
-	peers, err := c.RaftPeers(ctx, "")
-	if err != nil {
-		return
-	}
-	var addresses []string
-	for _, p := range peers {
-		addresses = append(addresses, p.Address)
-	}
-	login.NewUpdater(conf.Env, conf.Pin, conf.Controllers).SetControllers(c.UsableAddresses(addresses))
 }
 
 // ReplaceFile replaces the content of a file. It follows links and keeps the mode,

@@ -7,8 +7,6 @@ import (
 	"rcd/wire"
 )
 
-// The rules are in rc, because older controllers send the same texts.
-
 // omitted replaces a text.
 const omitted = "(omitted)"
 
@@ -59,7 +57,7 @@ func redactLog(log *wire.RaftLog) {
 			Index: e.Index, Term: e.Term, Time: e.Time, Kind: e.Kind, Position: e.Position, Committed: e.Committed,
 			Decision: e.Decision, Routine: e.Routine, Repeat: e.Repeat, Summary: omitted, Text: oldtext.Headline(e.Headline, e.Text),
 		}
-		headlines := make([]string, len(e.Effects)) // older controllers send none
+		headlines := make([]string, len(e.Effects)) // entries that versions up to 0.6.0 recorded have none
 		copy(headlines, e.EffectHeadlines)
 		for at, effect := range e.Effects {
 			redacted.Effects = append(redacted.Effects, oldtext.Headline(headlines[at], effect))

@@ -205,8 +205,6 @@ func Text(err error) string {
 		return output.Err.Error()
 	case errors.As(err, &outage):
 		return outage.Code() + ": " + outage.Message() + ". " + outage.Hint()
-	case errors.As(err, &refusal) && refusal.NeedsVersion != "":
-		return refusal.Message // omit the code, which is only an HTTP status
 	case errors.As(err, &refusal):
 		return refusal.Error()
 	}

@@ -82,10 +82,6 @@ func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
 		switch {
 		case errors.Is(err, client.ErrBundleMissing) && stores < maxStores:
 			evicted, r.bundle = r.bundle, nil
-		case errors.Is(err, client.ErrBundleUnsupported) && !r.Copies:
-			if err := r.fallBack(o, err); err != nil {
-				return err
-			}
 		case err != nil, r.Service != nil:
 			return err
 		case r.Array != nil:
@@ -138,7 +134,7 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	switch {
 	case err != nil && r.interrupted():
 		return r.abort(failure.ExitInterrupted, "interrupted; nothing was submitted"+r.holdContinues())
-	case errors.Is(err, client.ErrBundleUnsupported), errors.Is(err, client.ErrBundleNoRoom), errors.Is(err, pack.ErrTooLarge):
+	case errors.Is(err, client.ErrBundleNoRoom), errors.Is(err, pack.ErrTooLarge):
 		err = r.fallBack(o, err)
 	}
 	if err == nil && path.IsAbs(o.Cwd) && !r.warnedOfCwd {
@@ -163,8 +159,6 @@ func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 	switch err := check(overload.Optional(ctx), o); {
 	case errors.Is(err, client.ErrUnreachable) && ctx.Err() != nil && !r.interrupted():
 		return r.abort(failure.ExitDeadline, "no controller accepted the job within "+model.FormatDuration(r.Timeout)+"; nothing was submitted")
-	case errors.Is(err, client.ErrNotFound):
-		return nil // the controller is too old for this check
 	case failure.IsOverload(err):
 		return nil
 	default:
@@ -324,7 +318,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	refusal, refused := errors.AsType[*client.APIError](reason)
 	hasRemedy := refused && refusal.Node != ""
 	advice := ""
-	if r.listed != nil && !errors.Is(reason, client.ErrBundleUnsupported) {
+	if r.listed != nil {
 		advice = r.advisor(o).ForSize(r.listed)
 	}
 	// Check for features that a direct copy to one host cannot support.
@@ -342,8 +336,6 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "with setup commands"
 	case hasSources(o):
 		needs = "that starts with the results of another"
-	case len(o.Results) > 0 && errors.Is(reason, client.ErrBundleUnsupported):
-		needs = "with results"
 	case o.Hosts > 1:
 		needs = "on several hosts"
 	case r.hold != "":
@@ -353,10 +345,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	}
 	if needs != "" {
 		text := fmt.Sprintf("a job %s needs its files stored in the cluster, but %s", needs, f.Message)
-		switch {
-		case errors.Is(reason, client.ErrBundleUnsupported):
-			text += "; see: rc version"
-		case !hasRemedy:
+		if !hasRemedy {
 			text += "; exclude large files in .rcignore, or use a volume"
 		}
 		return &failure.State{Exit: failure.ExitUsage, Code: f.Code, Text: WithAdvice(text, advice)}

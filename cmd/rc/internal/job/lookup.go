@@ -156,8 +156,8 @@ func TooShort(what, id string) error {
 // usedTimeout limits the wait for the host of a running job. Hosts wait a second for the driver.
 const usedTimeout = 3 * time.Second
 
-// usedByJob returns what a job has used, or nil. A description is useful without it, and older controllers
-// lack the route, so errors are ignored.
+// usedByJob returns what a job has used, or nil. A description is useful without it, so
+// errors are ignored.
 func usedByJob(ctx context.Context, c *client.Client, job *wire.Job) *wire.Used {
 	ctx, cancel := context.WithTimeout(ctx, usedTimeout)
 	defer cancel()

@@ -32,7 +32,7 @@ type origin struct {
 	Dir string `json:"dir,omitempty"`
 	// At is the time of the submit by the clock of this machine; zero for an rc of 0.5.0 or earlier.
 	At time.Time `json:"at,omitzero"`
-	// Mirror: Sync was sent with --mirror. An older cluster does not record that.
+	// Mirror: Sync was sent with --mirror. Below feature level 7, a cluster does not record that.
 	Mirror bool `json:"mirror,omitempty"`
 	// LocalPackages is set if the job was submitted with --local-packages. GotPackages is set if
 	// its uploaded files actually include a package list.

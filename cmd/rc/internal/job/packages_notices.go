@@ -1,27 +1,20 @@
 package job
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
-	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/python"
 	"rcd/cmd/rc/internal/realpath"
-	"rcd/internal/overload"
 	"rcd/internal/packagelist"
 	"rcd/internal/textfmt"
-	"rcd/model"
 )
 
 const (
-	// packagesProtocol is the first version of the agent protocol in which hosts install the list.
-	packagesProtocol = 12
-	// maxNamed limits the packages or hosts in one notice.
+	// maxNamed limits the packages in one notice.
 	maxNamed = 20
 	// stepColumns is what remains of 80 columns after the indentation of a step.
 	stepColumns = 76
@@ -118,60 +111,4 @@ func explainPackages(plan python.PackagePlan) *describe.LocalPackages {
 		e.LeftOut = append(e.LeftOut, describe.LeftOutPackage{Name: p.Name, Reason: p.Reason})
 	}
 	return e
-}
-
-// checkOldHosts starts to look for hosts that would ignore the list of packages, so that the request
-// overlaps with the upload. The caller must call finish, which warns if such a host may run the job.
-func (r *Tracker) checkOldHosts(o client.SubmitOptions) (finish func(submitted bool)) {
-	if !r.LocalPackages {
-		return func(bool) {}
-	}
-	if a := r.again; a != nil {
-		o.Selector, o.NoGPU = a.selector, a.noGPU
-	}
-	ctx, cancel := context.WithTimeout(overload.Optional(r.ctx), adviceTimeout)
-	tooOld := fmt.Sprintf("%[1]s>=%[2]d,%[1]s<=%[3]d", model.ProtocolLabel, model.ProtocolSetup, packagesProtocol-1)
-	var devices []string
-	var request sync.WaitGroup
-	request.Go(func() {
-		// A failed request only suppresses the warning. It must not fail the submission.
-		e, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: strings.TrimPrefix(o.Selector+","+tooOld, ","), NoGPU: o.NoGPU, Submitter: r.Submitter})
-		if err == nil {
-			devices = e.Matching
-		}
-	})
-	return func(submitted bool) {
-		defer cancel()
-		matters := submitted && r.sendsPackages()
-		if !matters {
-			cancel()
-		}
-		request.Wait()
-		chosen := o.DeviceID
-		if r.Job != nil && r.Job.Hosts <= 1 {
-			chosen = r.Job.DeviceID
-		}
-		if text := oldHostsText(devices, chosen); matters && text != "" {
-			r.emit(Warning{Text: text})
-		}
-	}
-}
-
-// oldHostsText returns a warning if a job may run on one of the old devices, or "". chosen lists the
-// job's devices with commas, if they are known yet.
-func oldHostsText(old []string, chosen string) string {
-	var hosts []string
-	for _, id := range old {
-		host, _ := model.SplitDeviceID(id)
-		possible := chosen == "" || slices.Contains(strings.Split(chosen, ","), id)
-		if possible && !slices.Contains(hosts, host) {
-			hosts = append(hosts, host)
-		}
-	}
-	if hosts == nil {
-		return ""
-	}
-	return "rcd is too old to install local packages on these hosts:" + inSteps(someOf(hosts)) + textfmt.Steps(
-		"A job that runs there gets only its setup.",
-		fmt.Sprintf("To avoid them, add: --select '%s>=%d'", model.ProtocolLabel, packagesProtocol))
 }

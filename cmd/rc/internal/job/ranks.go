@@ -130,15 +130,6 @@ func (r *Tracker) streamRanks(out, errOut io.Writer, merge bool) error {
 	return r.OutputEnded(client.StreamEnd{Complete: true}, err)
 }
 
-// LogsOfRank writes the output of one rank. It reads the rank first, because ranks leave the history one by
-// one, and a controller up to version 0.6.0 then sends the output of a job with a longer ID.
-func LogsOfRank(ctx context.Context, c *client.Client, id string, w io.Writer, o client.LogsOptions) error {
-	if _, err := c.Job(ctx, id); errors.Is(err, client.ErrNotFound) {
-		return err
-	}
-	return c.LogsWith(ctx, id, w, o)
-}
-
 // LogsOfRanks writes the output of a job on several hosts. Without o.Follow, it writes one rank after
 // the other.
 func LogsOfRanks(ctx context.Context, c *client.Client, job *wire.Job, w io.Writer, o client.LogsOptions) error {
@@ -146,7 +137,7 @@ func LogsOfRanks(ctx context.Context, c *client.Client, job *wire.Job, w io.Writ
 	var missing atomic.Bool
 	one := func(ctx context.Context, rank int, id string) error {
 		out := &rankWriter{mu: &lines, out: w, rank: rank}
-		err := LogsOfRank(ctx, c, id, out, o)
+		err := c.LogsWith(ctx, id, out, o)
 		if errors.Is(err, client.ErrOutputMissing) {
 			missing.Store(true)
 			err = nil

@@ -287,8 +287,8 @@ func (c Cluster) nextJobOf(ctx context.Context, name, job string) (*wire.Service
 // name is "" or the only name to look for.
 func (c Cluster) StartedServicesOf(ctx context.Context, owner, name string) (names []string, err error) {
 	all, err := c.Client.Services(ctx)
-	if refused, ok := errors.AsType[*client.APIError](err); ok && (refused.Status == http.StatusNotFound || refused.Status == http.StatusForbidden) {
-		return nil, nil // an older controller, or the token of a job
+	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Status == http.StatusForbidden {
+		return nil, nil // the token of a job
 	}
 	for _, s := range all {
 		if s.Owner == owner && (name == "" || s.Name == name) && !describe.ServiceOff(&s) {

@@ -46,8 +46,7 @@ func (c Cluster) FindAttachable(ctx context.Context, store *volumestate.Store, s
 	return findAttachable(ctx, store, slot, c.storedVolumes(ctx, store))
 }
 
-// storedVolumes lists the user's volumes on the hosts. It returns nil after an error, such as from an
-// older controller.
+// storedVolumes lists the user's volumes on the hosts. It returns nil after an error.
 func (c Cluster) storedVolumes(ctx context.Context, store *volumestate.Store) []wire.HostVolumes {
 	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()

@@ -20,8 +20,7 @@ type StateCache struct {
 	key string
 }
 
-// VolumeState opens the submitter's volume state for this cluster. That takes one request, except
-// with a controller that does not report the cluster's ID.
+// VolumeState opens the submitter's volume state for this cluster. That takes one request.
 func (c Cluster) VolumeState(ctx context.Context, submitter string) (*volumestate.Store, error) {
 	cache := cmp.Or(c.StateCache, &StateCache{})
 	cache.mu.Lock()
@@ -31,7 +30,7 @@ func (c Cluster) VolumeState(ctx context.Context, submitter string) (*volumestat
 		if err != nil {
 			return nil, err
 		}
-		if cache.key, err = c.stateKey(ctx, who); err != nil {
+		if cache.key, err = c.stateKey(who); err != nil {
 			return nil, err
 		}
 		cache.who = who
@@ -46,22 +45,13 @@ func (c Cluster) VolumeState(ctx context.Context, submitter string) (*volumestat
 // stateKey returns the name under which this machine stores the cluster's volume state.
 //
 // It must survive a restore into new controllers, which get a new Raft ID but adopt the backup's CA.
-// An older controller reports only the Raft ID, so the first key for each CA is kept.
-func (c Cluster) stateKey(ctx context.Context, who *wire.Whoami) (string, error) {
+// The first key for each CA is kept, because state from version 0.9.0 is stored under the Raft ID.
+func (c Cluster) stateKey(who *wire.Whoami) (string, error) {
 	authority := ""
 	if c.Config.Pin != (pki.Pin{}) {
 		authority = c.Config.Pin.String()
 	}
-	return volumestate.ClusterKey(authority, func() (string, error) {
-		if who.ClusterID != "" || who.Job != "" { // a job's token cannot read the Raft status
-			return who.ClusterID, nil
-		}
-		status, err := c.Client.RaftStatus(ctx, "")
-		if err != nil {
-			return "", err
-		}
-		return status.ClusterID, nil
-	})
+	return volumestate.ClusterKey(authority, func() (string, error) { return who.ClusterID, nil })
 }
 
 // volumeState is VolumeState for the job's submitter.

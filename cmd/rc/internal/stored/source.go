@@ -23,7 +23,7 @@ func Ranks(view *wire.JobView) []wire.Job {
 	return ranks
 }
 
-// HasRun reports whether a job's program has started in any attempt. Older controllers report no Work.
+// HasRun reports whether a job's program has started in any attempt. Jobs from old versions have no Work.
 func HasRun(job *wire.Job) bool {
 	return (job.Work != nil && job.Work.Hosts != nil) || HostAttempt(job) > 0
 }

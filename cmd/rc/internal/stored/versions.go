@@ -21,8 +21,7 @@ func (c All) StoredResults(ctx context.Context, jobID string) (model.Layer, erro
 	return c.AllStoredResults(ctx, jobID)
 }
 
-// Saved is a Cluster whose results are those of the last rc save. Call failure.CheckSaved first, because an older
-// controller responds with the last results instead.
+// Saved is a Cluster whose results are those of the last rc save.
 type Saved struct{ Client }
 
 // StoredResults implements Cluster.

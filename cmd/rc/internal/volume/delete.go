@@ -128,7 +128,7 @@ func (s *Session) deletePath(ctx context.Context, d *deletion, below string) (fo
 	defer func() { _ = fetch.KeepLocalCopies(d.dir, below) }()
 	for _, host := range d.entry.Hosts {
 		err := s.Cluster.Client.AuditVolumeClearing(ctx, host, wire.VolumeClearing{Submitter: s.Submitter, Dir: d.dir, Path: below})
-		if err != nil && !isOldController(err) && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil {
 			s.Warn("cannot record the deletion in the audit log: " + failure.Text(err))
 		}
 		err = s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {

@@ -129,7 +129,7 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 	case isThere:
 		return m.markCurrent(ctx, p.Dir, to)
 	case isAdopted:
-		return m.on(ctx, to, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		return m.connect(ctx, to, func(conn io.ReadWriteCloser, o filecopy.Options) error {
 			return filecopy.AdoptVolume(ctx, conn, p.Dir, p.isChosen, o)
 		})
 	case isRestored:
@@ -298,7 +298,7 @@ func (m *mover) retire(ctx context.Context, dir string, s site, to []string, pen
 }
 
 func (m *mover) restore(ctx context.Context, dir string, s site) error {
-	return m.on(ctx, s.host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+	return m.connect(ctx, s.host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
 		return filecopy.RestoreVolume(ctx, conn, dir, s.Trace, o)
 	})
 }

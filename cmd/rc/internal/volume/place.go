@@ -143,8 +143,8 @@ func (a *adder) attachAdvice(ctx context.Context, host string) []string {
 	}
 	a.mentioned = true
 	found := a.Cluster.FindAttachable(ctx, a.store, a.slot())
-	// An older host cannot list its volumes, so also check the directory that --shared would use,
-	// whose name is predictable.
+	// The listing can be incomplete, so also check the directory that --shared would use, whose name
+	// is predictable.
 	name, identity := worktree.Identity(ctx, a.File.Root)
 	shared := a.store.Expand(model.Volume{Hosts: []string{host}, Dir: sharedDir(name, identity, a.entry.Path)})
 	if !slices.ContainsFunc(found, func(other job.Attachable) bool { return other.Dir == shared.Dir }) {

@@ -103,8 +103,6 @@ func (s *Session) onHost(ctx context.Context, host string, operation func(io.Rea
 		return nil
 	case failure.HasCode(err, "host_silent"):
 		return fmt.Errorf("host %q %w", host, errUnreachable)
-	case errors.Is(err, filecopy.ErrOldHost):
-		return refuse("rcd on %s is too old for volumes; upgrade it, or choose another host", host)
 	}
 	return fmt.Errorf("%s: %w", host, err)
 }

@@ -351,12 +351,8 @@ func (y *outputSyncer) checkJobs(ctx context.Context, hosts []string) (uses, err
 // returns the host's plan.
 func (y *outputSyncer) syncPathsOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
 	how := filecopy.SyncOptions{Only: y.only, NoDelete: y.NoDelete, Approved: approved}
-	plan, sent, tooOld, err := y.transfer(ctx, host, how)
-	switch {
-	case tooOld:
-		err = refuse("rcd on %s is too old to sync an output volume; ask an operator to upgrade it. "+textfmt.Step+"Until then, copy each file while no job uses the volume: %s",
-			host, command("cp", y.shown(y.volume.Path)+"/FILE", host+":"+y.volume.Dir+"/FILE"))
-	case errors.Is(err, filecopy.ErrNotFound):
+	plan, sent, err := y.transfer(ctx, host, how)
+	if errors.Is(err, filecopy.ErrNotFound) {
 		err = refuse("volume %q does not exist on %s. "+textfmt.Step+"Create it: %s", y.shown(y.volume.Path), host, y.volumeCommand("add", y.volume.Path))
 	}
 	return plan, sent, err

@@ -56,7 +56,7 @@ const (
 // the sync requires --force.
 func isMostOf(lost, total int64) bool { return lost > maxTrivialLoss && 2*lost > total }
 
-func (p hostPlan) losesMost() bool { return isMostOf(p.loss.Deleted+p.loss.Shrunk, p.loss.Total) }
+func (p hostPlan) losesMost() bool { return isMostOf(p.Loss.Deleted+p.Loss.Shrunk, p.Loss.Total) }
 
 // hazards returns the effects of a plan that require --force.
 func (y *syncer) hazards(p hostPlan) (all []string) {
@@ -67,7 +67,7 @@ func (y *syncer) hazards(p hostPlan) (all []string) {
 		all = append(all, fmt.Sprintf("delete most of the uploaded files, %s", y.describe(p.Deleted)))
 	}
 	if p.losesMost() {
-		all = append(all, fmt.Sprintf("discard most of the data (%s of %s)", textfmt.Size(p.loss.Deleted+p.loss.Shrunk), textfmt.Size(p.loss.Total)))
+		all = append(all, fmt.Sprintf("discard most of the data (%s of %s)", textfmt.Size(p.Loss.Deleted+p.Loss.Shrunk), textfmt.Size(p.Loss.Total)))
 	}
 	if p.Foreign.Count > 0 {
 		all = append(all, fmt.Sprintf("overwrite or delete %s that a job or another command changed there", y.describe(p.Foreign)))
@@ -83,9 +83,9 @@ func (y *syncer) losses(p hostPlan) (all []string) {
 	if p.Deleted.Count > 0 && !p.NoManifest && !deletesMost(p.SyncPlan) {
 		all = append(all, "delete "+y.describe(p.Deleted))
 	}
-	explainsHazard := p.losesMost() && p.loss.Truncated.Count > 0
-	if explainsHazard || p.loss.TruncatedBy > maxSilentTruncation {
-		all = append(all, fmt.Sprintf("shrink %s by %s", y.describe(p.loss.Truncated), textfmt.Size(p.loss.TruncatedBy)))
+	explainsHazard := p.losesMost() && p.Loss.Truncated.Count > 0
+	if explainsHazard || p.Loss.TruncatedBy > maxSilentTruncation {
+		all = append(all, fmt.Sprintf("shrink %s by %s", y.describe(p.Loss.Truncated), textfmt.Size(p.Loss.TruncatedBy)))
 	}
 	return all
 }
@@ -109,7 +109,7 @@ func (y *syncer) checkForce() error {
 		if p.losesMost() {
 			text += textfmt.Step + "If your files are a sample, keep the volume as it is: " + y.volumeCommand("sync", y.volume.Path, "--ignore-changes")
 		}
-		if p.Deleted.Count > 0 && !y.NoDelete && !isMostOf(p.loss.Shrunk, p.loss.Total) {
+		if p.Deleted.Count > 0 && !y.NoDelete && !isMostOf(p.Loss.Shrunk, p.Loss.Total) {
 			text += textfmt.Step + "Upload without deleting: " + y.commandWith("--no-delete")
 		}
 		return refuse("%s"+textfmt.Step+"Make the volume match your files: %s", text, y.commandWith("--force"))

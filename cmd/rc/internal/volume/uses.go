@@ -27,16 +27,11 @@ type uses []wire.VolumeUse
 // If rc created the volume, the result includes other users' jobs, and jobs on any host.
 func (s *Session) usesOf(ctx context.Context, v model.Volume) (uses, error) {
 	found, err := s.Cluster.Client.VolumeUses(ctx, v, s.Submitter)
-	if isOldController(err) {
-		found, err = s.usesOnOldCluster(ctx, v)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("check whether jobs use the volume: %w", err)
 	}
 	return found, nil
 }
-
-func isOldController(err error) bool { return failure.HasCode(err, "http_404", "http_405") }
 
 func (all uses) where(keep func(wire.VolumeUse) bool) uses {
 	return slices.DeleteFunc(slices.Clone(all), func(u wire.VolumeUse) bool { return !keep(u) })
