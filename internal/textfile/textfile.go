@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"unicode"
@@ -25,6 +26,11 @@ const byteOrderMark = "\uFEFF"
 func UTF8(data []byte) string {
 	data, _, _ = transform.Bytes(encoding.BOMOverride(transform.Nop), data) // damaged UTF-16 becomes U+FFFD
 	return unmarked(string(data))
+}
+
+// IsUTF16 reports whether UTF8 reads data as UTF-16.
+func IsUTF16(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
 }
 
 // Decode is UTF8 with \n at the end of lines, and without the Ctrl-Z that Windows' copy appends.

@@ -72,7 +72,7 @@ func revealUnmarked(dir string) {
 	for rest := string(data); strings.Contains(rest, excludeComment+"/"); {
 		_, rest, _ = strings.Cut(rest, excludeComment+"/")
 		pattern, _, _ := strings.Cut(rest, "\n")
-		hidden := filepath.Join(top, strings.ReplaceAll(pattern, `\`, ""))
+		hidden := filepath.Join(top, strings.NewReplacer(`\`, "", "[*]", "*").Replace(pattern))
 		// A missing directory may belong to another work tree, which shares the file.
 		if _, err := os.Lstat(hidden); err != nil || !hasFetchedName(hidden) || IsFetched(hidden) {
 			continue

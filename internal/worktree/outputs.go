@@ -109,7 +109,7 @@ func (t *Tree) Excludes(name string, isDir bool) bool {
 
 // Pattern returns an escaped ignore pattern that matches name, anchored at the root of the tree.
 func Pattern(name string) string {
-	line := "/" + strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " #", ` \#`, "\n", "?").Replace(name)
+	line := "/" + strings.NewReplacer(`\`, `\\`, "*", "[*]", "{", `\{`, "?", `\?`, "[", `\[`, " #", ` \#`, "\n", "?").Replace(name)
 	if short, cut := strings.CutSuffix(line, " "); cut {
 		return short + `\ `
 	}

@@ -107,8 +107,8 @@ func readError(name string, err error) *ReadError {
 }
 
 // List returns the files to upload from dir, which may be a symlink to a directory. Unreadable
-// entries are reported in Tree.Unread rather than as an error. It reads ignore files, but not the
-// contents of other project files.
+// entries other than ignore files are reported in Tree.Unread rather than as an error.
+// It reads ignore files, but not the contents of other project files.
 func List(ctx context.Context, dir string) (*Tree, error) { return ListWith(ctx, dir, nil) }
 
 // ListWith is like List, but if outputs is not nil, it also includes the ignored paths in outputs

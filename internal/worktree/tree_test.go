@@ -227,8 +227,9 @@ func TestWhatTheJobWillMissHasANote(t *testing.T) {
 
 func TestWhatCannotBeReadNamesRcignore(t *testing.T) {
 	dir := build(t, `mk a d/b; ln -s .rcignore d/.rcignore`)
-	if unread := list(t, dir).Unread; len(unread) != 1 || unread[0].Path != "d/.rcignore" || !strings.Contains(unread[0].Error(), "in .rcignore") {
-		t.Errorf("%v", unread)
+	_, err := List(t.Context(), dir)
+	if unread, ok := errors.AsType[*ReadError](err); !ok || unread.Path != "d/.rcignore" || !strings.Contains(unread.Error(), "in .rcignore") {
+		t.Errorf("%v", err)
 	}
 	if _, err := List(t.Context(), dir+"/none"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing directory: %v", err)

@@ -111,7 +111,9 @@ func Screen(ctx context.Context, project, dir string, entries []Entry) (*Screene
 		return nil, err
 	}
 	t := &Tree{Dir: full, withheld: map[secrecy][]string{}}
-	w := &walker{ctx: ctx, tree: t, places: findPlaces()}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	w := &walker{ctx: ctx, fail: fail, tree: t, places: findPlaces()}
 	top, at := w.volumeScope(project)
 	names := routeTo(dir).names
 	top.secrecy = w.places.inherited(names)
@@ -147,13 +149,13 @@ func Screen(ctx context.Context, project, dir string, entries []Entry) (*Screene
 			scopes[name] = w.withPatterns(s, t.full(name), c.Path, ".rcignore")
 		}
 	}
-	if len(t.Unread) > 0 {
-		return nil, t.Unread[0]
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
 	}
 	slices.Sort(result.Allowed)
 	result.Skipped = slices.Sorted(slices.Values(slices.Concat(t.withheld[credential], t.withheld[ownLogin])))
 	result.Notes = append(t.Notes, t.credentialNotes(fmt.Sprintf("%q", filepath.Join(full, ".rcignore")))...)
-	return result, context.Cause(ctx)
+	return result, nil
 }
 
 // volumeScope returns the rules that apply inside w.tree, which is a volume's directory. at is that

@@ -163,24 +163,27 @@ func (w *walker) relative(at string) string { return at[min(w.skip, len(at)):] }
 func (w *walker) full(at string) string { return w.tree.full(w.relative(at)) }
 
 // withPatterns returns s extended by the ignore file name in dir. at is the repository-relative
-// path of dir.
+// path of dir. An unusable file fails the walk, which would otherwise select what the file excludes.
 func (w *walker) withPatterns(s scope, dir, at, name string) scope {
 	file := filepath.Join(dir, name)
 	data, err := readPatterns(file)
 	if relative, err := filepath.Rel(w.tree.Dir, file); err == nil {
 		file = filepath.ToSlash(relative)
 	}
-	var doubts []string
-	if name == ".rcignore" && len(data) > 0 {
-		data, doubts, err = parseRcignore(data)
-	}
-	for _, doubt := range doubts {
-		w.note("%q, %s", file, doubt)
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // it was deleted during the walk
+		return s
+	case err != nil && name == ".gitignore" && s.git != nil: // git reads it
+		return s
+	case err != nil:
+	case name == ".rcignore":
+		data, err = parseRcignore(data)
+	default:
+		err = checkGitignore(data)
 	}
 	switch {
-	case err != nil && name == ".gitignore" && s.git != nil: // git reads it
 	case err != nil:
-		w.unread(file, err)
+		w.fail(readError(file, err))
 	case name == ".rcignore":
 		s.rcignore = s.rcignore.with(data, at)
 	// Match the rules here if Git cannot, as with the UTF-16 files that PowerShell writes.
