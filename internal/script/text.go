@@ -51,8 +51,8 @@ func EncodingProblem(text, file string) string {
 	switch {
 	case strings.HasPrefix(text, "\ufeff"):
 		return "begins with a byte order mark, which hides its #! line; save it as UTF-8 without BOM, or run: dos2unix " + file
-	case isWide(text):
-		return "is in UTF-16 or UTF-32, which no shell reads; save it as UTF-8 with Unix line ends (LF)"
+	case strings.HasPrefix(text, "\xff\xfe"), strings.HasPrefix(text, "\xfe\xff"):
+		return "is in UTF-16, which no shell reads; save it as UTF-8 with Unix line ends (LF)"
 	case strings.Contains(text, "\x00"):
 		return ""
 	case strings.Contains(text, "\r\n"):
@@ -61,13 +61,4 @@ func EncodingProblem(text, file string) string {
 		return "has the line ends of old Macs (CR); save it with Unix line ends (LF), or run: mac2unix " + file
 	}
 	return ""
-}
-
-// isWide reports whether a text begins with a byte order mark or with #! in UTF-16 or UTF-32.
-func isWide(text string) bool {
-	start := strings.ReplaceAll(text[:min(len(text), 8)], "\x00", "")
-	if strings.HasPrefix(start, "#!") {
-		return !strings.HasPrefix(text, "#!")
-	}
-	return strings.HasPrefix(start, "\xff\xfe") || strings.HasPrefix(start, "\xfe\xff")
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"unicode"
@@ -13,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/internal/gpumodel"
+	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 	"rcd/internal/typed"
 	"rcd/model"
@@ -346,14 +346,21 @@ func (c *deviceChoice) hosts() {
 	}
 }
 
+// maxHostFile limits a file that lists hosts, in bytes. It fits 50,000 names of 20 characters.
+const maxHostFile = 1 << 20
+
 // readHostList returns the sorted hosts of a list, each once. As in Slurm, a text with a slash names a file with the list.
 func readHostList(text string) ([]string, error) {
 	if strings.Contains(text, "/") {
-		list, err := os.ReadFile(text)
+		data, err := textfile.ReadFile(text, maxHostFile)
 		if err != nil {
 			return nil, fmt.Errorf("%w; specify hostnames, or a file that lists them", err)
 		}
-		text = strings.Join(strings.Fields(string(list)), ",")
+		list, err := textfile.Text(data)
+		if err != nil {
+			return nil, err
+		}
+		text = strings.Join(strings.FieldsFunc(list, textfile.Blank), ",")
 	}
 	if text == "" {
 		return nil, nil

@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"unicode"
 
-	"rcd/internal/script"
 	"rcd/internal/textfile"
-	"rcd/internal/textfmt"
 )
 
 // maxScriptBytes limits what is read of a script. It is the default of Slurm; less fits into a job.
@@ -32,14 +29,32 @@ func (c *Call) readScript(file string) (text []byte, found string, err error) {
 		defer func() { _ = f.Close() }()
 		from, name, found = f, file, f.Name()
 	}
-	text, err = io.ReadAll(io.LimitReader(from, maxScriptBytes+1))
-	if err != nil {
+	text, err = textfile.ReadAll(from, maxScriptBytes)
+	if errors.As(err, new(textfile.SizeError)) {
+		return nil, "", fmt.Errorf("%s is larger than 4 MiB; move its data into a file that it reads, or run a program with --wrap", name)
+	} else if err != nil {
 		return nil, "", fmt.Errorf("%w; specify a script that you can read", err)
 	}
-	if problem := scriptProblem(text, textfmt.ShellWord(file), file != ""); problem != "" {
+	if text, err = unixScript(text); err != nil {
+		return nil, "", fmt.Errorf("%s: %w", name, err)
+	}
+	if problem := scriptProblem(text); problem != "" {
 		return nil, "", fmt.Errorf("%s %s", name, problem)
 	}
 	return text, found, nil
+}
+
+// unixScript removes a script's byte order mark and the CR of each CRLF, and converts UTF-16. All other
+// bytes stay, because a shell accepts any encoding, and the script may print them.
+func unixScript(data []byte) ([]byte, error) {
+	if textfile.IsUTF16(data) {
+		text := textfile.UTF8(data)
+		if err := textfile.Check(text, 1); err != nil {
+			return nil, err
+		}
+		data = []byte(text)
+	}
+	return bytes.ReplaceAll(bytes.TrimPrefix(data, []byte("\uFEFF")), []byte("\r\n"), []byte("\n")), nil
 }
 
 // scriptPath returns the path of a script for scontrol. For one that --sync sends, it is relative to the sent directory.
@@ -73,21 +88,15 @@ func (c *Call) openScript(file string) (*os.File, error) {
 }
 
 // scriptProblem returns why a host cannot run a script and what to do, to follow its name; or "".
-func scriptProblem(text []byte, file string, isFile bool) string {
-	if !isFile {
-		file = "FILE"
-	}
-	encoding := script.EncodingProblem(string(text), textfmt.ShellWord(file))
+func scriptProblem(text []byte) string {
 	first, _, _ := bytes.Cut(text, []byte("\n"))
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:
 		return "is empty; add #!/bin/bash and your commands, or use --wrap"
-	case encoding != "":
-		return encoding
 	case bytes.IndexByte(text, 0) >= 0:
-		return "contains a NUL byte, so it is not a script; to run a program, use --wrap"
-	case len(text) > maxScriptBytes:
-		return "is larger than 4 MiB; move its data into a file that it reads"
+		return "contains a NUL byte; save it as UTF-8, or run a program with --wrap"
+	case bytes.IndexByte(first, '\r') >= 0:
+		return "has a carriage return (CR) in its first line; save it with Unix line ends (LF)"
 	case bytes.HasPrefix(bytes.TrimLeftFunc(text, textfile.Blank), []byte("#!")) && text[0] != '#':
 		return "has empty lines or spaces before its #! line; remove them"
 	case !bytes.HasPrefix(text, []byte("#!")):
@@ -134,6 +143,9 @@ func (s *sbatchSettings) readDirectives(script string) {
 // readDirective adds the options in the text after #SBATCH.
 func (s *sbatchSettings) readDirective(known []option, where, text string) {
 	words, err := directiveWords(text)
+	if damage, ok := errors.AsType[*textfile.Error](textfile.Check(strings.Join(words, " "), 0)); ok {
+		err = errors.New(damage.What)
+	}
 	var options []given
 	if err == nil {
 		options, words, err = getopt(known, words, true)

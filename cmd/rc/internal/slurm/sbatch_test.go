@@ -3,9 +3,11 @@ package slurm
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -284,8 +286,8 @@ func TestAScriptThatCannotRunGetsTheCause(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{" \n", "is empty"}, {"true\n", "#!/bin/bash"}, {"\n" + good, "before its #! line"}, {"#!\n", "no interpreter"},
-		{"#!/bin/sh\ntrue\r\n", "Windows line ends"}, {"#!/bin/sh\rtrue\r", "(CR)"}, {"\ufeff" + good, "byte order mark"},
-		{"\xff\xfe" + string(wide), "UTF-16"}, {string(wide), "UTF-16"}, {"\x7fELF\x00", "--wrap"},
+		{"#!/bin/sh\rtrue\r", "(CR)"}, {"#!/bin/sh\n#SBATCH -J caf\xe9\n", "line 2: the byte 0xE9"},
+		{"\xff\xfe" + string(wide) + "ls\n", "line 3: found U+FFFD"}, {string(wide), "save it as UTF-8"}, {"\x7fELF\x00", "--wrap"},
 		{good + strings.Repeat("\n", maxScriptBytes), "4 MiB"}, {good + noise, "data in the script"},
 	} {
 		if _, stderr, ok := testOnly(t, c[0], nil); ok || !strings.Contains(stderr, c[1]) {
@@ -294,6 +296,43 @@ func TestAScriptThatCannotRunGetsTheCause(t *testing.T) {
 	}
 	if _, stderr, ok := testOnly(t, good, []string{"A=1", "BLOB=" + noise}); ok || !strings.Contains(stderr, "BLOB") {
 		t.Errorf("a large environment: accepted: %v, %q", ok, stderr)
+	}
+}
+
+func TestAScriptFromWindowsIsSubmittedLikeTheCleanFile(t *testing.T) {
+	const clean = "#!/bin/sh\n#SBATCH -J größe\necho a \\\n  'b\rc'\n"
+	const otherBytes = "#SBATCH -t 5 # caf\xe9\ncat <<E\n\uFEFFcaf\xe9 \uFFFD\x1a\nE\n"
+	windows := strings.NewReplacer("\n", "\r\n").Replace
+	wide, _ := binary.Append(nil, binary.BigEndian, utf16.Encode([]rune("\uFEFF"+windows(clean))))
+	for saved, want := range map[string]string{
+		"\uFEFF" + clean:                     clean,
+		string(wide):                         clean,
+		clean + "ls\r\n":                     clean + "ls\n",
+		clean + otherBytes:                   clean + otherBytes,
+		windows(clean + otherBytes):          clean + otherBytes,
+		"\uFEFF" + windows(clean+otherBytes): clean + otherBytes,
+	} {
+		s := &sbatchSettings{subset: sbatchSubset()}
+		r, err := (&Call{Stdin: strings.NewReader(saved)}).readSubmission(s, nil, nil)
+		if err != nil || s.problems != nil || string(r.Script) != want || r.Name != "größe" {
+			t.Errorf("%q: got %+v, %v, %v", saved, r, err, s.problems)
+		}
+	}
+}
+
+func TestAHostListFileIsText(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(file, []byte("\uFEFFb\r\na\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if hosts, err := readHostList(file); err != nil || !slices.Equal(hosts, []string{"a", "b"}) {
+		t.Errorf("got %q, %v", hosts, err)
+	}
+	if err := os.Truncate(file, 100); err != nil {
+		t.Fatal(err)
+	}
+	if hosts, err := readHostList(file); err == nil || !strings.Contains(err.Error(), "line 3") {
+		t.Errorf("NUL bytes: got %q, %v", hosts, err)
 	}
 }
 
