@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"rcd/internal/textfile"
 )
 
 // This file chooses the Python of a new environment.
@@ -18,8 +20,8 @@ const versionFile = ".python-version"
 // wantedVersion returns the version that the versionFile of a directory names, such as 3.12, or "". For pyenv,
 // that file can also name an environment.
 func wantedVersion(dir string) string {
-	text, _ := os.ReadFile(filepath.Join(dir, versionFile)) // most projects have none
-	return regexp.MustCompile(`(?m)^3\.\d+(\.\d+)?t?`).FindString(string(text))
+	data, _ := textfile.ReadFile(filepath.Join(dir, versionFile), textfile.MaxSize) // most projects have none
+	return regexp.MustCompile(`(?m)^3\.\d+(\.\d+)?t?`).FindString(textfile.Decode(data))
 }
 
 // dependOnVersion makes the versionFile an input of a project's build, also if it is missing.

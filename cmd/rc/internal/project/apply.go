@@ -185,7 +185,9 @@ func (m *merger) merge() error {
 		m.sections = []*section{profile, m.file.defaults}
 	}
 	m.mergeOptions()
-	m.followVersionFile()
+	if err := m.followVersionFile(); err != nil {
+		return err
+	}
 	if err := m.placeSync(); err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/python"
+
 	"rcd/cmd/rc/internal/config"
 )
 
@@ -68,5 +70,12 @@ func TestVersionFileOverridesTheRecordedVersion(t *testing.T) {
 	dir := tree(t, map[string]string{".python-version": "3.13", FileName: "defaults:\n  mirror: true\n  setup: |\n    # python: 3.10\n    uv sync\n"})
 	if got, want := applied(t, dir).Setup, "uv sync\n# python: 3.13"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAVersionFileInAnotherEncodingIsNotIgnored(t *testing.T) {
+	dir := tree(t, map[string]string{".python-version": "# caf\xe9\n3\x00.\x009\x00"})
+	if _, err := python.WithPinnedVersion("uv sync", dir); err == nil || !strings.Contains(err.Error(), "line 2: found a NUL") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -3,7 +3,6 @@ package project
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/localpath"
+	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 )
 
@@ -83,8 +83,8 @@ func (at *location) read() ([]byte, error) {
 		return nil, withoutPath(err)
 	}
 	defer func() { _ = file.Close() }() // it was only read
-	data, err := io.ReadAll(io.LimitReader(file, yamlconf.MaxSize+1))
-	if len(data) > yamlconf.MaxSize {
+	data, err := textfile.ReadAll(file, yamlconf.MaxSize)
+	if errors.As(err, new(textfile.SizeError)) {
 		return nil, fmt.Errorf("has more than %d MiB", yamlconf.MaxSize>>20)
 	}
 	return data, withoutPath(err)

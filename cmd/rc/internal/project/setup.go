@@ -51,9 +51,10 @@ func adviseBlock(err error, data []byte) error {
 
 // followVersionFile updates the setup to request the Python version that the project currently
 // pins. It applies only to a mirrored job without an image whose setup comes from .rc.yaml.
-func (m *merger) followVersionFile() {
+func (m *merger) followVersionFile() (err error) {
 	setupFromFile := m.ofFile(keySetup) != nil && m.Setup != ""
 	if setupFromFile && m.Mirror && m.Image == "" {
-		m.Setup = python.WithPinnedVersion(m.Setup, filepath.Dir(m.path))
+		m.Setup, err = python.WithPinnedVersion(m.Setup, filepath.Dir(m.path))
 	}
+	return err
 }

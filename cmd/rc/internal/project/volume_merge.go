@@ -1,8 +1,8 @@
 package project
 
 import (
-	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 	"rcd/model"
 )
@@ -178,6 +179,7 @@ func (m *merger) mayListVolumes() bool {
 	if m.location == nil || checkRegular(m.path) != nil {
 		return false
 	}
-	data, _ := os.ReadFile(m.path)
-	return bytes.Contains(bytes.ReplaceAll(data, []byte{0}, nil), []byte(keyVolume)) // also in UTF-16
+	data, err := textfile.ReadFile(m.path, yamlconf.MaxSize)
+	_, undecodable := textfile.Text(data)
+	return errors.As(err, new(textfile.SizeError)) || undecodable != nil || strings.Contains(textfile.Decode(data), keyVolume)
 }

@@ -2,6 +2,7 @@ package python
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -38,24 +39,28 @@ func firstGroup(pattern, text string) string {
 }
 
 // pinnedVersion returns the minor version, such as 3.12, in the first versionFile in dirs, or "".
-func pinnedVersion(dirs []string) string {
+func pinnedVersion(dirs []string) (string, error) {
 	at := slices.IndexFunc(dirs, func(dir string) bool { return localpath.Exists(filepath.Join(dir, versionFile)) })
 	if at < 0 {
-		return ""
+		return "", nil
 	}
 	number := regexp.MustCompile(`^(?i:c?python[-@ ]?|==)?(3\.\d+)(?:\.\d+)?(t\b)?`)
 	home, _ := os.UserHomeDir() // without one, pyenv has no versions
 	pyenv := cmp.Or(os.Getenv("PYENV_ROOT"), filepath.Join(home, ".pyenv"))
-	for line := range strings.Lines(localText(dirs[at], versionFile)) {
+	for i, line := range strings.Split(localText(dirs[at], versionFile), "\n") {
 		line = strings.Trim(strings.TrimFunc(line, textfile.Blank), `"'`)
+		if line == "" || line[0] == '#' {
+			continue
+		}
 		if m := number.FindStringSubmatch(line); m != nil {
-			return m[1] + m[2]
+			return m[1] + m[2], nil
 		}
-		if line != "" && line[0] != '#' { // pyenv also accepts the name of an environment
-			return environmentVersion(filepath.Join(pyenv, "versions", line))
+		if err := textfile.Check(line, i+1); err != nil {
+			return "", fmt.Errorf("%s: %w", filepath.Join(dirs[at], versionFile), err)
 		}
+		return environmentVersion(filepath.Join(pyenv, "versions", line)), nil // pyenv also accepts such a name
 	}
-	return ""
+	return "", nil
 }
 
 // environmentVersion returns the minor Python version of a virtual or conda environment, or "".
@@ -78,7 +83,8 @@ type localVersion struct{ version, source string }
 // localVersions returns the candidates for the project in dir, best first.
 func localVersions(dir string) []localVersion {
 	dirs := localpath.UpToRepository(dir)
-	found := []localVersion{{pinnedVersion(dirs), versionFile}}
+	pinned, _ := pinnedVersion(dirs) // WithPinnedVersion reports the error
+	found := []localVersion{{pinned, versionFile}}
 	for _, parent := range dirs {
 		for _, name := range []string{".venv", "venv", "env", ".env", ".conda"} {
 			shown, _ := localpath.Below(dir, filepath.Join(parent, name))
@@ -92,7 +98,8 @@ func localVersions(dir string) []localVersion {
 	for _, name := range condaFiles {
 		found = append(found, localVersion{firstGroup(`(?m)^\s*- *["']?python *=+ *(3\.\d+)`, localText(dir, name)), name})
 	}
-	return append(found, localVersion{pinnedVersion(localpath.UpTo(dir, "")), versionFile})
+	pinned, _ = pinnedVersion(localpath.UpTo(dir, "")) // this file is not part of the project
+	return append(found, localVersion{pinned, versionFile})
 }
 
 // supportsVersion reports whether the nearest requires-python allows some release of a minor version.
@@ -163,11 +170,14 @@ func (p *proposal) recordPython(dir string) {
 // WithPinnedVersion returns setup with a directive that requests the Python version in the
 // project's versionFile. The directive is needed because the host cannot read that file if git
 // ignores it, or if it is above the synced directory. dir is the project's directory.
-func WithPinnedVersion(setup, dir string) string {
-	version := pinnedVersion(localpath.UpToRepository(dir))
-	if bringsPython(setup) || version == "" || !supportsVersion(dir, version) {
-		return setup
+func WithPinnedVersion(setup, dir string) (string, error) {
+	if bringsPython(setup) {
+		return setup, nil
+	}
+	version, err := pinnedVersion(localpath.UpToRepository(dir))
+	if version == "" || !supportsVersion(dir, version) {
+		return setup, err
 	}
 	commands := regexp.MustCompile(`(?m)^#\s*python:.*\n?`).ReplaceAllString(setup, "")
-	return strings.TrimRight(commands, "\n") + "\n" + pythonDirective + version
+	return strings.TrimRight(commands, "\n") + "\n" + pythonDirective + version, nil
 }
