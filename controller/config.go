@@ -124,8 +124,10 @@ func (e *FlagError) Unwrap() error { return e.Err }
 // connects to nothing. Errors about the values of flags are a *FlagError.
 func (c Config) Check() error {
 	_, err := c.check()
-	if err == nil {
-		_, err = c.certificate(slog.New(slog.DiscardHandler))
+	if err == nil || errors.Is(err, ErrNoClusterKey) { // the service may have a key that the caller lacks
+		if _, err := c.certificate(slog.New(slog.DiscardHandler)); err != nil {
+			return err
+		}
 	}
 	return err
 }

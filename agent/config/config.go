@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
 	"rcd/agent/probe"
 	"rcd/agent/script"
 	"rcd/internal/pki"
+	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 )
 
@@ -149,7 +149,7 @@ func DataDirIn(path string) string {
 	var file struct {
 		DataDir string `yaml:"data_dir"`
 	}
-	if data, err := os.ReadFile(path); err == nil {
+	if data, err := textfile.ReadFile(path, yamlconf.MaxSize); err == nil {
 		_ = yamlconf.DecodeLoose(path, data, &file) // rcd agent reports the error
 	}
 	dir, _ := expandHome(file.DataDir)
@@ -160,7 +160,7 @@ func DataDirIn(path string) string {
 // ErrInvalid if the content is invalid. Token and CAPin may be missing. With ErrNotJoined, the rest of
 // the configuration is returned.
 func Load(path string) (Config, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadFile(path, yamlconf.MaxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Config{}, fmt.Errorf("the configuration %s does not exist; for an example, see: rcd agent --help", path)
 	}

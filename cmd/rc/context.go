@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -116,10 +115,10 @@ func (v *contextUseCmd) Run(a *app) error {
 	if _, known := file.Contexts[v.Context]; !known {
 		return failure.NotFound(file.NoContext(path, v.Context, "").Error())
 	}
-	data, err := os.ReadFile(path)
+	data, err := login.ReadText(path)
 	if errors.Is(err, fs.ErrNotExist) { // there are only logins
 		path = login.LoginsPath(a.env)
-		data, err = os.ReadFile(path)
+		data, err = login.ReadText(path)
 	}
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -40,7 +41,7 @@ func (v *snapshotSaveCmd) Run(a *app, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	info, _, err := admin.ReadBackup(v.File, data)
+	info, _, err := admin.ReadBackup(v.File, bytes.NewReader(data))
 	if err != nil && fsm.IsNewerBackup(bytes.NewReader(data)) {
 		return v.saveNewer(a, data)
 	}
@@ -66,17 +67,23 @@ func (v *snapshotSaveCmd) saveNewer(a *app, data []byte) error {
 	return v.show(a.stdout, saved, v.File, func() error { return table.PrintDetails(a.stdout, [][2]string{{"file", v.File}}) })
 }
 
+// readBackup verifies a file while it copies it to w, so that it stops early in a file that is no backup.
+func readBackup(path string, w io.Writer) (*admin.BackupInfo, *fsm.View, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	return admin.ReadBackup(path, io.TeeReader(file, w))
+}
+
 type snapshotInspectCmd struct {
 	File string `arg:"" help:"Backup file to read."`
 	format
 }
 
 func (v *snapshotInspectCmd) Run(a *app) error {
-	data, err := os.ReadFile(v.File)
-	if err != nil {
-		return err
-	}
-	info, _, err := admin.ReadBackup(v.File, data)
+	info, _, err := readBackup(v.File, io.Discard)
 	if err != nil {
 		return err
 	}
@@ -91,11 +98,8 @@ type snapshotRestoreCmd struct {
 }
 
 func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
-	data, err := os.ReadFile(v.File)
-	if err != nil {
-		return err
-	}
-	info, view, err := admin.ReadBackup(v.File, data)
+	var data bytes.Buffer // a pipe can be read only once
+	info, view, err := readBackup(v.File, &data)
 	if err != nil {
 		return err
 	}
@@ -112,7 +116,7 @@ func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
 	if !v.Yes {
 		return &failure.Usage{Text: "this restores " + v.File + "; add --yes to confirm"}
 	}
-	table := bufio.NewReader(bytes.NewReader(data))
+	table := bufio.NewReader(&data)
 	header, err := fsm.ReadBackupHeader(table)
 	if err != nil {
 		return err

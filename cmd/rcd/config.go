@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
 	"rcd/internal/pki"
+	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 )
 
@@ -84,8 +85,8 @@ func (c *configCheckCmd) Run(s *session) error {
 	}
 	code := exitCode(0)
 	for _, path := range files {
-		data, err := os.ReadFile(path)
-		if err != nil {
+		data, err := textfile.ReadFile(path, yamlconf.MaxSize)
+		if err != nil && !errors.As(err, new(textfile.SizeError)) { // checkFile reports the size
 			fmt.Fprintln(s.stderr, "rcd:", err)
 			code = 2
 			continue

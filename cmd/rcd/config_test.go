@@ -48,8 +48,10 @@ func TestConfigCheckAcceptsExactlyWhatStarts(t *testing.T) {
 		refused   = "refused"
 		secret    = "a-secret-of-sufficient-length-012345"
 		serve     = "id: c1\ndata: DATA\nlisten: 127.0.0.1:0\n"
+		cluster   = "bootstrap_expect: 3\njoin: [c1=127.0.0.1:1, c2=127.0.0.1:2, c3=127.0.0.1:3]"
 		identity  = `{"version":1,"node_id":"c1","incarnation":"i","cluster_id":"one"`
 	)
+	wide := strings.Join(strings.Split(secret, ""), "\x00") + "\x00"
 	alone := fmt.Sprintf("run_as: %d\nhost: checked\ndevices: [{name: gpu0, kind: simulated}]\n", os.Getuid())
 	joined := alone + fmt.Sprintf("controllers: [%s]\ntoken: s3cret\nca_pin: \"%064d\"\n", occupied(t), 2)
 	for _, c := range []struct {
@@ -66,7 +68,12 @@ func TestConfigCheckAcceptsExactlyWhatStarts(t *testing.T) {
 		{"damaged identity", serveRun, serve, map[string]string{"identity.json": "{"}, refused, "is damaged"},
 		{"newer data", serveRun, serve, map[string]string{"identity.json": identity + `,"feature_level":99}`}, refused, "feature level 99"},
 		{"other cluster", serveRun, serve, map[string]string{"identity.json": identity + "}", "credentials.json": `{"secret":"` + secret + `","cluster_id":"two"}`}, refused, "to cluster two"},
-		{"no cluster key", serveRun, serve + "bootstrap_expect: 3\njoin: [c1=127.0.0.1:1, c2=127.0.0.1:2, c3=127.0.0.1:3]", nil, undecided, "RCD_CLUSTER_KEY is not set"},
+		{"no cluster key", serveRun, serve + cluster, nil, undecided, "RCD_CLUSTER_KEY is not set"},
+		{"Windows file", serveRun, "\uFEFF# caf\xe9\r\n" + serve, nil, starts, ""},
+		{"Windows-1252", serveRun, serve + "cluster_key: " + secret + "\xe9", nil, refused, "save it as UTF-8"},
+		{"secret in UTF-16", serveRun, serve + "webhook_url: http://127.0.0.1:1\nwebhook_secret_file: DATA/secret", map[string]string{"secret": wide}, refused, "save it as UTF-8"},
+		{"certificate in UTF-16, and no cluster key", serveRun, serve + cluster + "\nhttp: 127.0.0.1:0\nhttp_cert: DATA/pem\nhttp_key: DATA/pem", map[string]string{"pem": wide}, refused, "save it as UTF-8"},
+		{"agent in Windows-1252", "agent", joined + "data_dir: DATA/caf\xe9", nil, refused, "save it as UTF-8"},
 		{"new agent", "agent", joined + "data_dir: DATA", nil, starts, ""},
 		{"agent before join", "agent", alone + "data_dir: DATA", nil, undecided, "no controllers"},
 		{"agent without token", "agent", alone + "data_dir: DATA\ncontrollers: [127.0.0.1:1]", nil, undecided, "no credentials"},
@@ -76,7 +83,7 @@ func TestConfigCheckAcceptsExactlyWhatStarts(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			path, data := filepath.Join(t.TempDir(), c.verb+".yaml"), t.TempDir()
-			writeConfig(t, path, "%s\n", strings.Replace(c.file, "DATA", data, 1))
+			writeConfig(t, path, "%s\n", strings.ReplaceAll(c.file, "DATA", data))
 			for name, text := range c.stored {
 				writeConfig(t, filepath.Join(data, name), "%s", text)
 			}
@@ -101,6 +108,22 @@ func TestConfigCheckAcceptsExactlyWhatStarts(t *testing.T) {
 				t.Errorf("while the daemon runs: %+v", f)
 			}
 		})
+	}
+}
+
+func TestAHugeConfigurationIsNotRead(t *testing.T) {
+	for _, verb := range []string{serveRun, "agent"} {
+		path := filepath.Join(t.TempDir(), verb+".yaml")
+		writeConfig(t, path, "")
+		if err := os.Truncate(path, 1<<40); err != nil { // sparse, and larger than any memory
+			t.Fatal(err)
+		}
+		if f := checked(t, path); f.Valid || !strings.Contains(f.Error, "larger than 1 MiB") {
+			t.Errorf("%s: the check gives %+v", verb, f)
+		}
+		if ok, output := finished(t, verb, "--config", path); ok || !strings.Contains(output, "larger than 1 MiB") {
+			t.Errorf("%s: got %.200s", verb, output)
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 )
 
@@ -38,7 +39,7 @@ func logFormatOf(args []string) logFormat {
 	}
 	// A pipe can be read only once.
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		data, _ := os.ReadFile(path) // the daemon reports both errors
+		data, _ := textfile.ReadFile(path, yamlconf.MaxSize) // the daemon reports both errors
 		_ = yamlconf.DecodeLoose(path, data, &file)
 	}
 	if strings.EqualFold(cmp.Or(flagValue(args, "--log-format"), os.Getenv("RCD_LOG_FORMAT"), file.LogFormat), string(logJSON)) {

@@ -15,6 +15,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/controller"
+	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 )
 
@@ -148,7 +149,7 @@ func (c *serveCmd) BeforeResolve(ctx *kong.Context) error {
 	config := serveNode(ctx.Model).Flags
 	path, _ := ctx.FlagValue(config[slices.IndexFunc(config, func(f *kong.Flag) bool { return f.Name == "config" })]).(string)
 	c.file = cmp.Or(path, controllerFile)
-	data, err := os.ReadFile(c.file)
+	data, err := textfile.ReadFile(c.file, yamlconf.MaxSize)
 	if path == "" && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

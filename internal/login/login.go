@@ -139,16 +139,22 @@ type File struct {
 	CurrentContext string             `yaml:"current-context" json:"current-context"`
 }
 
+// ReadText returns the content of a configuration or logins file, for package yamlconf.
+func ReadText(path string) ([]byte, error) {
+	data, err := textfile.ReadFile(path, yamlconf.MaxSize)
+	if bytes.Contains(data, []byte(loginsHeader)) { // a stored name can contain U+FFFD
+		data = []byte(yamlconf.EscapeReplacements(string(data)))
+	}
+	return data, err
+}
+
 // ReadFile reads the file at path. A missing file counts as empty.
 func ReadFile(path string) (File, error) {
 	var file File
 	if path == "" {
 		return file, nil
 	}
-	data, err := textfile.ReadFile(path, yamlconf.MaxSize)
-	if bytes.HasPrefix(data, []byte(loginsHeader)) { // a stored name can contain U+FFFD
-		data = []byte(yamlconf.EscapeReplacements(string(data)))
-	}
+	data, err := ReadText(path)
 	if err == nil {
 		err = yamlconf.DecodeLoose(path, data, &file)
 	}

@@ -19,12 +19,12 @@ func TestPastedCodesAndPinsWork(t *testing.T) {
 	}
 }
 
-func TestPEMFilesCanStartWithAByteOrderMark(t *testing.T) {
+func TestPEMFilesCanHaveAByteOrderMarkAndAnyComment(t *testing.T) {
 	cert, key := writeFiles(t, t.TempDir(), "a")
 	for _, path := range []string{cert, key} {
 		data, err := os.ReadFile(path)
 		if err == nil {
-			err = os.WriteFile(path, append([]byte("\uFEFF"), data...), 0o600)
+			err = os.WriteFile(path, []byte("\uFEFF"+string(data)+"friendlyName: caf\xe9\n"), 0o600)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -40,8 +39,8 @@ type BackupToken struct {
 }
 
 // ReadBackup reads and verifies a backup.
-func ReadBackup(file string, data []byte) (*BackupInfo, *fsm.View, error) {
-	header, view, err := fsm.ReadBackup(bytes.NewReader(data))
+func ReadBackup(file string, r io.Reader) (*BackupInfo, *fsm.View, error) {
+	header, view, err := fsm.ReadBackup(r)
 	if errors.Is(err, fsm.ErrFeatureLevel) {
 		return nil, nil, fmt.Errorf("read %s: %w; use a newer version of rc", file, err)
 	}
