@@ -26,6 +26,7 @@
 //   - Level 8: volumes and their records (volume_test.go), and the second format of .rc/mirror
 //     (mirror_test.go).
 //   - Level 9: the volume records and fetch records on the user's machine (checkout_test.go).
+//   - Level 10: fetch records inside a checkout, and a downloaded checkpoint (checkpoint_test.go).
 //
 // relocate_test.go adapts all records to the path at which a test has unpacked them.
 package stored

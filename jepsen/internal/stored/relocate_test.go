@@ -21,6 +21,9 @@ var (
 	volumeStateDir = filepath.Join(loginDir, ".local", "state", "rc", "volumes")
 )
 
+// checkoutRecords is the directory in .git that contains the fetch records, from version 0.10.0 on.
+const checkoutRecords = "rc-fetched"
+
 // recordName returns the name of the file in which released versions of rc store the record for a
 // key.
 func recordName(key ...string) string {
@@ -71,6 +74,9 @@ func (o *opened) relocateProject(root string) {
 		if !f.mode.IsDir() {
 			continue
 		}
+		if filepath.Base(f.name) == checkoutRecords {
+			moved += o.relocateCheckoutRecords(f.name)
+		}
 		old, current := o.paths(f.name)
 		for _, kind := range []string{"", "mentioned ", "contents "} {
 			from := filepath.Join(cacheDir, "fetched", recordName(kind+old+"/"))
@@ -90,9 +96,33 @@ func (o *opened) relocateProject(root string) {
 	old, current := o.paths(root)
 	for _, f := range readFiles(o.t, o.dir, filepath.Join(cacheDir, "origins")) {
 		if f.mode.IsRegular() {
-			o.write(f.name, strings.ReplaceAll(string(f.data), old, current))
+			o.write(f.name, o.withCheckoutAt(string(f.data), old, current))
 		}
 	}
+}
+
+// relocateCheckoutRecords rewrites the fetch records in a checkout's own directory, and returns the
+// number of files. Their keys are relative paths, so only the inode numbers change.
+func (o *opened) relocateCheckoutRecords(dir string) (files int) {
+	for _, f := range readFiles(o.t, o.dir, dir)[1:] {
+		o.write(f.name, o.withPresentInodes(string(f.data)))
+		files++
+	}
+	return files
+}
+
+var checkoutInode = regexp.MustCompile(`"inode":\d+`)
+
+// withCheckoutAt changes the path and the inode number in a record that refers to the checkout old.
+// It returns other records unchanged.
+func (o *opened) withCheckoutAt(record, old, current string) string {
+	if !strings.Contains(record, old) {
+		return record
+	}
+	info, err := os.Stat(current)
+	must(o.t, err)
+	record = checkoutInode.ReplaceAllString(record, fmt.Sprint(`"inode":`, info.Sys().(*syscall.Stat_t).Ino))
+	return strings.ReplaceAll(record, old, current)
 }
 
 // volumeInode matches the JSON fields with which a fetch record identifies a volume's directory:
@@ -123,7 +153,7 @@ func (o *opened) relocateVolumeState(c *checkout) {
 		record := decode[struct{ Dir, ID string }](o.t, string(f.data))
 		old, current := o.paths(strings.TrimPrefix(record.Dir, storedDir))
 		must(o.t, os.Remove(o.path(f.name)))
-		o.write(filepath.Join(store, recordName(current, record.ID)+".checkout"), strings.ReplaceAll(string(f.data), old, current))
+		o.write(filepath.Join(store, recordName(current, record.ID)+".checkout"), o.withCheckoutAt(string(f.data), old, current))
 	}
 
 	machine := decode[string](o.t, string(readFiles(o.t, o.dir, machines[0])[0].data))

@@ -292,6 +292,7 @@ func (o *opened) testAgent() {
 	o.useProjects()
 	o.useMirrors()
 	o.useVolumes()
+	o.useCheckpoint()
 	o.useFetchRecords()
 	o.runNewJob("box:gpu0")
 	defer func() {

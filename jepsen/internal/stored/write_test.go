@@ -56,6 +56,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leaveProject("snapshot")
 	w.leaveMirror("snapshot", smallFormat)
 	w.leaveVolumes()
+	w.leaveCheckpoint()
 	w.leaveCheckout()
 	w.leaveIssuer(provider, "snapshot")
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
