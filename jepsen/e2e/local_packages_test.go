@@ -202,19 +202,3 @@ func TestAnUnpinnedRequirementGetsItsLocalVersionOrFork(t *testing.T) {
 	}
 	d.prints("2.0", "", train...)
 }
-
-func TestAnOldHostRunsOnlyTheSetupAfterAWarning(t *testing.T) {
-	withCommits(t, func(t *testing.T, old Binaries) {
-		d, _ := Start(t, Binaries{RC: bin.RC, RCD: old.RCD}, Options{Controllers: 1, Devices: 1, Slots: 1}).localProject(t)
-		const warning = "too old to install local packages"
-		for _, place := range []string{"--gpus=1", "--gpus=0", "--device=box:gpu0"} {
-			d.prints("2.0", warning, "run", "-n", place, "--profile", "listed", "--", "python", "train.py")
-		}
-		d.prints("2.0", warning, "again", "j-1")
-		d.rc(0, warning, "run", "--each", "seed=0-1", "--", "touch", packagelist.FileName, "result{seed}")
-		d.rc(0, "", "run", "-n", "--", "touch", packagelist.FileName, "result")
-		if _, err := os.Stat(filepath.Join(d.dir, packagelist.FileName)); err == nil {
-			t.Error("the fetch has written the list into the checkout")
-		}
-	}, lastOfLevel9)
-}

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"path"
-	"strings"
 	"testing"
 )
 
@@ -67,18 +66,4 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.must(`id=$(rc run --detach sh show); timeout 60 sh -c "until rc why $id | grep -q interrupted; do sleep 0.1; done"; rc kill $id`)
 	u.says(0, "rc volume sync out --yes", "finishing the interrupted sync of out/final")
 	u.wants("rc run sh -c 'sh show; ls out/other.pt'", "good\ngood\nout/other.pt")
-}
-
-func TestAnOlderHostRefusesToRollBack(t *testing.T) {
-	withCommits(t, func(t *testing.T, old Binaries) {
-		c := Start(t, bin, Options{Controllers: 1, Devices: 1})
-		u := c.inProject("ann")
-		c.bin.RCD = old.RCD
-		c.AddHost("old", 2)
-		u.must("rc volume add out --outputs --on old; rc run sh -c 'echo job | tee out/a >out/b'; rm out/b; echo mine >out/a")
-		copyFile := u.says(125, "rc volume sync out --yes --force", "too old(?s).*uses the volume: ([^\n]*)")
-		u.wants("rc run cat out/a out/b", "job\njob")
-		u.must(strings.ReplaceAll(copyFile, "FILE", "a"))
-		u.wants("rc run cat out/a out/b", "mine\njob")
-	}, lastOfLevel9)
 }

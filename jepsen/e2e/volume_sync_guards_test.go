@@ -45,19 +45,6 @@ func TestVolumeSyncKeepsOnlyCopies(t *testing.T) {
 	u.wants(update+" >&2; "+read, "2\n2")
 }
 
-func TestVolumeSyncKeepsOnlyCopiesOnAHostOfRelease09(t *testing.T) {
-	withCommits(t, func(t *testing.T, old Binaries) {
-		u := Start(t, old, Options{Controllers: 1, Devices: 1}).inProject("ann")
-		u.keepsTheFullDataset()
-		u.copiesALink()
-		u.says(125, "rc volume sync linked --force --yes", "too old to keep")
-		u.wants("rc run cat linked/images/a", "1")
-		u.says(0, "rc volume list", `linked .* ready`)
-		u.must(`touch syncing; rc cp syncing box:$(dirname $(rc volume list -o wide | grep -o 'rc-volumes/.*/linked'))/.linked.rc/`)
-		u.says(0, "rc volume list", `linked .* incomplete`)
-	}, lastOfLevel9)
-}
-
 func TestVolumeSyncGivesUpOnAFrozenHost(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})

@@ -97,23 +97,3 @@ func TestTheFilesInAPrivateAccountBelongToItsUser(t *testing.T) {
 		t.Errorf("want one volume, owned by bob:\n%s", listing)
 	}
 }
-
-func TestOlderControllersAlsoReportTheUsesOfAVolume(t *testing.T) {
-	withCommits(t, func(t *testing.T, old Binaries) {
-		c := Start(t, old, Options{Controllers: 1, Devices: 1})
-		if !c.Separate() {
-			t.Skip("the host needs its own home: run the tests as root")
-		}
-		c.AddHost("far", 2)
-		ann, bob := c.inProject("ann"), c.inProject("bob")
-		dir := ann.must("rc volume add data --on box >&2; rc volume list --all -o name")
-		id := bob.must("rm -r data; rc run --detach --volume data=" + dir + ":ro sleep 600")
-		ann.says(125, "rc volume clear data --yes", "in use by bob's "+id+`(?s:.*)Wait: rc wait `+id+`\s+Ask bob`)
-		bob.must("rc kill " + id + "; rc wait " + id + " || true")
-
-		ann.must("rc service set api --detach -- sleep {port}")
-		stop := ann.says(125, "rc volume move far --yes", `in use by service api;(?s:.*)Stop: (.*)`)
-		ann.says(0, stop+"; rc wait --mine; rc volume move far --yes", "service api refers to the old location")
-		ann.says(0, "rc volume clear data --yes", "^deleted everything")
-	}, lastOfLevel9)
-}

@@ -1,6 +1,7 @@
 package tiers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -217,17 +218,15 @@ func (w workspace) buildRelease(ctx context.Context) error {
 // buildOldCommits fills the cache of package base.
 func buildOldCommits(t tier) error {
 	defer showProgress(func() string { return "the programs of older versions" })()
-	commits, err := base.Recent()
-	if err != nil {
+	previous, errPrevious := base.Previous()
+	commits, errEarlier := base.Earlier()
+	if err := cmp.Or(errPrevious, errEarlier); err != nil {
 		return err
 	}
-	if t == long {
-		earlier, err := base.Earlier()
-		if err != nil {
-			return err
-		}
-		commits = append(commits, earlier...)
+	if t != long {
+		commits = commits[len(commits)-1:]
 	}
+	commits = append(commits, previous)
 	for _, commit := range commits {
 		if _, err := base.Programs(commit); err != nil {
 			return err

@@ -17,14 +17,14 @@ func init() {
 	beforeBoot = append(beforeBoot, addReleasedProgram)
 }
 
-// addReleasedProgram adds the first released rcd to the guest. base.Programs cannot read GPUs.
+// addReleasedProgram adds the previous release's rcd to the guest. base.Programs cannot read GPUs.
 func addReleasedProgram(dir string) error {
-	commits, err := base.Released()
+	previous, err := base.Previous()
 	if err != nil {
 		return err
 	}
 	source, rcd := filepath.Join(dir, "released"), filepath.Join(dir, "released-rcd")
-	if err := base.Checkout(commits[0], source); err != nil {
+	if err := base.Checkout(previous, source); err != nil {
 		return err
 	}
 	image.Copies["/root/other-rcd"] = rcd
@@ -267,8 +267,8 @@ func TestAJobFromBeforeAnUpgradeGetsItsShare(t *testing.T) {
 	h := useHost(t)
 	h.boundMemory()
 	const swap = "cd /root; mv /usr/local/bin/rcd .; mv other-rcd /usr/local/bin/rcd; mv rcd other-rcd; systemctl restart rcd-agent"
-	h.run("sed -i /^cpu_slots:/d /etc/rc/agent.yaml; " + swap) // the other build rejects the key
-	upgrade := sync.OnceFunc(func() { h.run("cp /root/agent.yaml /etc/rc; " + swap) })
+	h.run(swap)
+	upgrade := sync.OnceFunc(func() { h.run(swap) })
 	defer upgrade()
 	old := h.submit("-d box:gpu0", "for i in $(seq 20); do load memory 8 & done; wait")
 	h.until("[ $(rc logs " + old + " | grep -c filled) = 20 ]")

@@ -1,0 +1,71 @@
+package e2e
+
+import (
+	"fmt"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"rcd/internal/base"
+)
+
+// unsupportedReleases returns the commits whose programs cannot run beside the current ones, oldest
+// first.
+func unsupportedReleases(t *testing.T) []string {
+	commits, err := base.Earlier()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return commits
+}
+
+func TestJobsSurviveSkippingARelease(t *testing.T) {
+	commits := unsupportedReleases(t)
+	withCommits(t, skipReleases, commits[len(commits)-1])
+}
+
+func TestJobsSurviveSkippingFromOlderReleases(t *testing.T) {
+	commits := unsupportedReleases(t)
+	withCommits(t, skipReleases, commits[:len(commits)-1]...)
+}
+
+// skipReleases follows "Skip a release" in docs/operate/maintenance.md. One job keeps running under
+// its old shim, one ends while everything is stopped, and one is queued.
+func skipReleases(t *testing.T, old Binaries) {
+	c := Start(t, old, Options{Controllers: 3, Devices: 2})
+	dir := c.SharedDir()
+	start := func(device, stop string) string {
+		script := fmt.Sprintf("echo begin; until [ -e %s ]; do sleep 0.1; done; echo end", filepath.Join(dir, stop))
+		id := c.submit("run", "--detach", "-d", device, "--", "sh", "-c", script)
+		c.waitPrinted("begin", "logs", id)
+		return id
+	}
+	running, ending := start("box:gpu0", "upgraded"), start("box:gpu1", "stopped")
+	queued := c.submit("run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", "echo begin; echo end")
+
+	processes := []*Proc{c.Agent}
+	for _, n := range c.Nodes {
+		processes = append(processes, n.Proc)
+	}
+	for _, p := range processes {
+		p.End(syscall.SIGTERM)
+	}
+	touch(t, filepath.Join(dir, "stopped"))
+	c.bin = bin
+	for _, p := range processes {
+		p.argv[0] = bin.RCD
+		p.Start(t)
+	}
+	c.WaitVoters()
+	c.waitLevel()
+	c.WaitHosts()
+
+	c.waitJob(running, "running")
+	touch(t, filepath.Join(dir, "upgraded"))
+	for _, id := range []string{running, ending, queued} {
+		c.MustRC("wait", id)
+		c.wantOutput("begin\nend\n", "logs", id)
+	}
+	c.wantOutput("in\n", "run", "-n", "-d", "box:gpu1", "--sync", dirWith(t, "input", "in\n"), "--", "cat", "input")
+	c.MustRC("status")
+}
