@@ -49,7 +49,7 @@ func expandHostPattern(pattern string, limit int) ([]string, error) {
 					return nil, fmt.Errorf("%.40q is not a number or an ascending range; write it like gpu[1-3,7]", part)
 				}
 				first, _, _ := strings.Cut(part, "-") // its zeros give the width
-				if width = max(width, len(first)); length+width > maxListedName {
+				if width = max(width, len(first), len(strconv.FormatUint(s.last, 10))); length+width > maxListedName {
 					return nil, tooLong
 				}
 				for n := s.first; n <= s.last && len(endings) <= limit; n++ {

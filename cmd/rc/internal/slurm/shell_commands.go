@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -89,6 +90,7 @@ func (r *shellReader) commands(closer byte, depth int) {
 				r.skipHeredocs()
 			}
 		case strings.HasPrefix(r.rest, "<("), strings.HasPrefix(r.rest, ">("):
+			command.line = cmp.Or(command.line, r.line)
 			r.skip(2)
 			r.commands(')', depth+1)
 			command.words = append(command.words, unknownText)
