@@ -60,7 +60,7 @@ func IsShell(program string) bool { return slices.Contains(shells, path.Base(pro
 
 func withoutPrefixes(command []string) []string {
 	for i, word := range command {
-		isDuration := strings.Trim(strings.TrimRight(word, "smhd"), "0123456789.") == "" && !IsShell(word)
+		isDuration := strings.Trim(strings.TrimRight(word, "smhd"), "0123456789.") == "" && strings.ContainsAny(word, "0123456789")
 		isOption := i > 0 && (strings.HasPrefix(word, "-") || isDuration)
 		if !isOption && !strings.Contains(word, "=") && !slices.Contains(prefixes, path.Base(word)) {
 			return command[i:]

@@ -19,7 +19,7 @@ type Requirement struct {
 
 // ParseRequirement returns false if text is not a requirement by name, such as a path or a URL.
 func ParseRequirement(text string) (Requirement, bool) {
-	text, marker, _ := strings.Cut(strings.TrimSpace(text), ";")
+	text, marker := cutMarker(strings.TrimSpace(text))
 	rest := strings.TrimLeftFunc(text, isNameRune)
 	name := text[:len(text)-len(rest)]
 	if name == "" || strings.ContainsAny(name[:1], "-_.") {
@@ -47,6 +47,8 @@ func ParseRequirement(text string) (Requirement, bool) {
 	for i, word := range words {
 		isQuoted := strings.ContainsAny(word, `"'`)
 		switch {
+		case word == "extra" && i > 0 && strings.ContainsAny(words[i-1], `"'`): // "dev" == extra
+			r.Under = append(r.Under, Names(words[i-1])...)
 		case word == "extra" && i+1 < len(words):
 			r.Under = append(r.Under, Names(words[i+1])...)
 		case !isQuoted && strings.ContainsAny(word, "_."):
@@ -54,6 +56,21 @@ func ParseRequirement(text string) (Requirement, bool) {
 		}
 	}
 	return r, true
+}
+
+// cutMarker splits a requirement at the semicolon before its marker. A URL can contain semicolons,
+// so after an @, only one next to a space counts.
+func cutMarker(text string) (requirement, marker string) {
+	requirement, marker, _ = strings.Cut(text, ";")
+	if !strings.Contains(requirement, "@") {
+		return requirement, marker
+	}
+	for _, separator := range []string{" ;", "; ", "\t;"} {
+		if requirement, marker, found := strings.Cut(text, separator); found {
+			return requirement, marker
+		}
+	}
+	return text, ""
 }
 
 // Names returns the normalized form of every word in text that could name a package or an extra.
