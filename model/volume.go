@@ -82,10 +82,13 @@ func (v Volume) String() string {
 
 // Location returns the hosts and the directory, as in "box,box2:/data".
 func (v Volume) Location() string {
-	if len(v.Hosts) == 0 {
-		return v.Dir
-	}
 	dir := v.Dir
+	if dir == "~" || strings.HasPrefix(dir, "~/") {
+		dir = "./" + dir // a directory named ~ would be read as the home
+	}
+	if len(v.Hosts) == 0 {
+		return dir
+	}
 	if mode := VolumeMode(dir); mode == VolumeReadOnly || mode == VolumeOutputs {
 		dir = "./" + dir // "box:outputs" would be read as a directory and a mode
 	}
