@@ -200,7 +200,8 @@ func hidden() string {
 func hidePID(mounts string) (value string) {
 	for line := range strings.Lines(mounts) {
 		before, after, _ := strings.Cut(line, " - ")
-		fields, super := strings.Fields(before), strings.Fields(after)
+		// Only spaces separate the fields, and the source can be empty.
+		fields, super := strings.Split(before, " "), strings.Split(strings.TrimSuffix(after, "\n"), " ")
 		if len(fields) < 5 || fields[4] != "/proc" || len(super) < 3 {
 			continue
 		}

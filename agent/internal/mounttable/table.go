@@ -44,10 +44,10 @@ func Read() (Table, error) {
 	return Parse(string(text)), err
 }
 
-var unescaper = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+var unescaper = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`, `\043`, "#")
 
 // userInfo matches the name and password in a source such as ftp://ann:secret@files/.
-var userInfo = regexp.MustCompile(`//.*@`)
+var userInfo = regexp.MustCompile(`(?s)//.*@`)
 
 // Parse parses the format of /proc/PID/mountinfo, and skips malformed lines.
 func Parse(text string) (t Table) {
@@ -127,7 +127,7 @@ func (t Table) IsAutomounted(m Mount) bool {
 func ParseFstab(text string) map[string]bool {
 	points := map[string]bool{}
 	for line := range strings.Lines(text) {
-		fields := strings.Fields(line)
+		fields := strings.FieldsFunc(strings.TrimRight(line, "\r\n"), func(r rune) bool { return r == ' ' || r == '\t' })
 		if len(fields) < 3 || strings.HasPrefix(fields[0], "#") || !filepath.IsAbs(fields[1]) {
 			continue
 		}
