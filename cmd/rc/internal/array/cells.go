@@ -9,8 +9,7 @@ import (
 	"sync"
 )
 
-// A spreadsheet saves what it displays, so a cell can differ from the value that a program needs, and a row
-// can be no job.
+// A spreadsheet saves what it displays, so a cell can differ from the value that a program needs.
 
 func lazyPattern(text string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
@@ -20,28 +19,37 @@ var (
 	// commaNumber can have a decimal comma. It can also be a pair, as 64,64 is, or have thousands.
 	commaNumber = lazyPattern(`^-?\d+,\d+([eE][-+]?\d+)?$`)
 	// onlyDecimal is a commaNumber without another meaning.
-	onlyDecimal = lazyPattern(`^-?0,0\d+$|^-?\d+,\d+[eE][-+]?\d+$`)
-	// otherNotation shows that the author of a table writes decimal points, or lists.
-	otherNotation = lazyPattern(`^-?\d*\.\d+([eE][-+]?\d+)?$|^\d+(,\d+){2,}$`)
+	onlyDecimal = lazyPattern(`^-?0,0\d+([eE][-+]?\d+)?$|^-?[1-9],\d+[eE][-+]?\d+$`)
 	// pointOfThousands is a whole number where fractions have commas.
 	pointOfThousands = lazyPattern(`^-?[1-9]\d{0,2}(\.\d{3})+$`)
+	// onlyDecimalPoint has a point that cannot separate thousands.
+	onlyDecimalPoint = lazyPattern(`^-?(0?\.\d+|\d+\.(\d\d?|\d{4,}))$`)
 	// displayedNumber is a number in a form that programs do not read as it is meant.
 	displayedNumber = lazyPattern(strings.Join([]string{
 		`^-?\d{1,3}((\.\d{3})+,\d+|(,\d{3})+\.\d+|([.,]000){2,})$`, // with separators of thousands
 		`^-?\d{1,3}([\x{a0}\x{202f}'’]\d{3})+([.,]\d+)?$`,
 		`^−\d|^\(\d+\.\d+\)$|^\d+\.\d+-$`, // negative
-		`^-?\d[.,]\d+E\+[1-9]\d$`,         // a long number of which a spreadsheet has kept only the first digits
+		`^-?\d[.,]\d+[1-9]E\+[1-9]\d$`,    // a long number of which a spreadsheet has kept only the first digits
 		`^[０-９．－]+$`,
 	}, "|"))
 	formulaError = lazyPattern(`^#(DIV/0!|N/A|NAME\?|NULL!|NUM!|REF!|VALUE!|SPILL!|ERROR!)$`)
-	summaryLabel = lazyPattern(`^(?i:(grand )?totals?|sum|average):?$`)
+	// protectedText is '--amp, as rc's own CSV output has it, or ="007".
+	protectedText = lazyPattern(`^'[-+=@][^']*$|^=".*"$`)
 )
+
+const formulaAdvice = "%s is a formula error; correct it, and save the table again"
+
+// isNumber reports whether a cell can be a number, with a decimal point or a decimal comma.
+func isNumber(text string) bool {
+	return plainNumber().MatchString(text) || commaNumber().MatchString(text)
+}
 
 func (s *sheet) warn(line int, format string, args ...any) {
 	s.warnings = append(s.warnings, fmt.Sprintf("line %d: ", line)+fmt.Sprintf(format, args...))
 }
 
-// checkCells completes a table whose rows have been read: it converts decimal commas, and adds the warnings.
+// checkCells completes a table whose rows have been read: it converts decimal commas, refuses what is
+// ambiguous, and adds the warnings.
 func (s *sheet) checkCells() error {
 	switch {
 	case s.names == nil:
@@ -49,19 +57,14 @@ func (s *sheet) checkCells() error {
 	case s.rows == nil:
 		return lineError(s.header, "the table has only a header row; add a row for each job")
 	}
-	if err := s.checkNames(); err != nil {
-		return err
-	}
 	if line, text := s.find(formulaError()); line > 0 {
-		return lineError(line, "%s is a formula error; correct it, and save the table again", text)
+		return lineError(line, formulaAdvice, text)
 	}
-	if line, text := s.find(displayedNumber()); line > 0 {
-		s.warn(line, "%.60q is formatted for display, and is not converted; for a number, use only digits, a minus sign and a decimal point", text)
+	for _, check := range []func() error{s.checkDisplayedValues, s.checkPoints, s.convertDecimalCommas, s.checkOtherRows, s.checkNames} {
+		if err := check(); err != nil {
+			return err
+		}
 	}
-	if err := s.convertDecimalCommas(); err != nil {
-		return err
-	}
-	s.warnOfOtherRows()
 	s.warnOfRepeats()
 	return nil
 }
@@ -76,100 +79,78 @@ func (s *sheet) find(pattern *regexp.Regexp) (line int, text string) {
 	return 0, ""
 }
 
-// belowOne reports whether a cell is a number such as 0,5 without quotes.
-func (c cell) belowOne() bool {
-	return !c.quoted && strings.HasPrefix(strings.TrimPrefix(c.text, "-"), "0,") && commaNumber().MatchString(c.text)
-}
-
-// decimalColumns reports for each column whether a cell of it shows that its commas are decimal commas. Other
-// columns show nothing about 64,64 or 1,000: a spreadsheet saves them without quotes between semicolons or tabs.
-func (s *sheet) decimalColumns(contradicted bool) []bool {
-	decimal := make([]bool, len(s.names))
+// checkDisplayedValues refuses the first cell that shows a value in a form which a program would
+// misread. In quotes, such a cell is passed as it is, with a warning.
+func (s *sheet) checkDisplayedValues() error {
+	warned := false
 	for _, r := range s.rows {
-		for i, c := range r.cells {
-			const twoDevices = "0,1"
-			if decimal[i] || onlyDecimal().MatchString(c.text) {
-				decimal[i] = true
+		for _, c := range r.cells {
+			var problem string
+			switch {
+			case displayedNumber().MatchString(c.text):
+				problem = "is formatted for display; for a number, use only digits, a minus sign and a decimal point"
+			case protectedText().MatchString(c.text):
+				problem = "has characters that protect a value in a spreadsheet; remove them"
+			default:
 				continue
 			}
-			decimal[i] = !contradicted && c.belowOne() && c.text != twoDevices
-		}
-	}
-	return decimal
-}
-
-// convertDecimalCommas replaces each decimal comma by a point, with a warning for each column. Quotes keep a
-// comma, unless the column has a number such as 0,001. Any other commaNumber is an error.
-func (s *sheet) convertDecimalCommas() error {
-	contradiction, _ := s.find(otherNotation())
-	decimalColumn := s.decimalColumns(contradiction > 0)
-	inTable := contradiction == 0 && slices.Contains(decimalColumn, true)
-	if decimal, _ := s.find(onlyDecimal()); decimal > 0 {
-		if line, text := s.find(pointOfThousands()); line > 0 {
-			return lineError(line, "%.30s could contain a decimal point or a thousands separator, because line %d has a decimal comma; use points only for fractions, and no commas", text, decimal)
-		}
-	}
-	for i, name := range s.names {
-		certain := slices.ContainsFunc(s.column(i), onlyDecimal().MatchString)
-		converted, unchanged := 0, 0
-		for _, r := range s.rows {
-			c := &r.cells[i]
-			withPoint := strings.Replace(c.text, ",", ".", 1)
-			unquotedDecimal := decimalColumn[i] && !c.quoted
-			switch {
-			case !commaNumber().MatchString(c.text):
-			case certain, unquotedDecimal, inTable && c.belowOne():
-				if converted++; converted == 1 {
-					s.warn(r.line, "%s has decimal commas, so %.30s is passed as %.30s", name, c.text, withPoint)
-				}
-				c.text = withPoint
-			case c.quoted:
-				if unchanged++; unchanged == 1 {
-					s.warn(r.line, "%.30q is passed with its comma; if it is one number, write it with a decimal point, and without thousands separators", c.text)
-				}
-			default:
-				return lineError(r.line, "%.30s can be a list or a number; write %.30s for a fraction, remove the thousands separator, or keep the comma with quotes", c.text, withPoint)
+			if !c.quoted {
+				return lineError(r.line, "%.60q %s, or keep the text with double quotes", c.text, problem)
 			}
+			if !warned {
+				s.warn(r.line, "%.60q is passed unchanged, but %s", c.text, problem)
+			}
+			warned = true
 		}
 	}
 	return nil
 }
 
-// textAboveNumbers reports whether the first row has text in each column where all others have numbers.
-func (s *sheet) textAboveNumbers() bool {
-	numeric, labelled := 0, 0
-	for i := range s.names {
-		values := s.column(i)
-		if len(values) > 1 && !slices.ContainsFunc(values[1:], func(v string) bool { return !plainNumber().MatchString(v) }) {
-			numeric++
-			if values[0] != "" && !plainNumber().MatchString(values[0]) {
-				labelled++
+// checkPoints refuses a number such as 12.000 in a table that seems to come from a country with decimal
+// commas: it has such a comma, or it has semicolons and no unmistakable decimal point.
+func (s *sheet) checkPoints() error {
+	const ambiguous = "%.30s could contain a decimal point or a thousands separator, because "
+	line, text := s.find(pointOfThousands())
+	if line == 0 {
+		return nil
+	}
+	if decimal, _ := s.find(onlyDecimal()); decimal > 0 {
+		return lineError(line, ambiguous+"line %d has a decimal comma; use points only for fractions, and no commas", text, decimal)
+	}
+	if point, _ := s.find(onlyDecimalPoint()); point == 0 && s.separator == ";" {
+		return lineError(line, ambiguous+"the table has semicolons; remove the separator, or write %.30[1]s0 for a fraction", text)
+	}
+	return nil
+}
+
+// convertDecimalCommas replaces the commas by points in each column that has a number such as 0,001,
+// with a warning. Elsewhere, a commaNumber keeps its comma in quotes, and is an error without them.
+// One column shows nothing about another, because a spreadsheet saves 0,5 and 64,64 alike.
+func (s *sheet) convertDecimalCommas() error {
+	for i, name := range s.names {
+		decimal, warned := slices.ContainsFunc(s.column(i), onlyDecimal().MatchString), false
+		for _, r := range s.rows {
+			c := &r.cells[i]
+			if !commaNumber().MatchString(c.text) {
+				continue
+			}
+			withPoint := strings.Replace(c.text, ",", ".", 1)
+			switch {
+			case !decimal && !c.quoted:
+				return lineError(r.line, "%.30s can be a list or a number; write %.30s for a fraction, remove the thousands separator, or keep the comma with quotes", c.text, withPoint)
+			case warned:
+			case decimal:
+				s.warn(r.line, "%s has decimal commas, so %.30s is passed as %.30s", name, c.text, withPoint)
+			default:
+				s.warn(r.line, "%.30q is passed with its comma; if it is one number, write it with a decimal point, and without thousands separators", c.text)
+			}
+			warned = true
+			if decimal {
+				c.text = withPoint
 			}
 		}
 	}
-	return numeric > 0 && labelled == numeric
-}
-
-// warnOfOtherRows warns of a row that may be no job, and of an empty one that may be a job.
-func (s *sheet) warnOfOtherRows() {
-	first, last := s.rows[0], s.rows[len(s.rows)-1]
-	optional := 0
-	for i := range s.names {
-		if slices.Contains(s.column(i), "") {
-			optional++
-		}
-	}
-	if s.textAboveNumbers() {
-		s.warn(first.line, "the row has text where all others have numbers, and will run as a job; if it contains names or units, keep only one header row")
-	}
-	if label := last.cells[0].text; summaryLabel().MatchString(label) {
-		s.warn(last.line, "the row %q will run as a job; if it is a summary, remove it", label)
-	} else if len(s.rows) > 1 && len(s.names) > 1 && strings.Contains(label, " ") && !slices.ContainsFunc(last.cells[1:], cell.filled) {
-		s.warn(last.line, "the row has only %.60q, and will run as a job; if it is a note, remove it", label)
-	}
-	if s.emptyRow > 0 && (optional == len(s.names) || len(s.names) == 1) {
-		s.warn(s.emptyRow, "a row with only empty cells is skipped; to run it, add a column with a name for each row")
-	}
+	return nil
 }
 
 // warnOfRepeats warns of two jobs that would write the same files.

@@ -123,9 +123,14 @@ func (e *Each) addLines(name, path string, stdin io.Reader) error {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	values, comments, err := fileValues(file)
+	lines, comments, err := fileValues(file)
 	if err != nil {
 		return fmt.Errorf("%s: %w", source, err)
+	}
+	values := (&sheet{rows: lines}).column(0)
+	if startsWithHeader(name, values) {
+		return fmt.Errorf("%s starts with the header %.60q, which would become a job; remove that line, or read the file as a table with --each %s",
+			source, values[0], textfmt.ShellWord("@"+path))
 	}
 	if comments > 0 {
 		e.warn(`--each %s skips %s of %s starting with #; for a literal #, write \#`, name, textfmt.Count(comments, "line"), source)
@@ -136,6 +141,16 @@ func (e *Each) addLines(name, path string, stdin io.Reader) error {
 	if looksLikeTable(path, values) {
 		e.warn("--each %s creates one job per line of %s, including %.60q; to read it as a table with a name for each column, write --each %s",
 			name, source, values[0], textfmt.ShellWord("@"+path))
+	}
+	if isSpreadsheet(path) {
+		s, err := readColumn(name, lines)
+		if err != nil {
+			return fmt.Errorf("%s: %w", source, err)
+		}
+		if s != nil {
+			e.addSheet(source, s, 0)
+			return nil
+		}
 	}
 	e.checkRepeats(name, values)
 	e.add(name, values, 0)
@@ -166,16 +181,22 @@ func (e *Each) AddTable(source string, file io.Reader) error {
 	if len(s.names) == 1 {
 		table = 0 // the same jobs, also on an older cluster
 	}
-	for i, name := range s.names {
+	for _, name := range s.names {
 		if e.axis(name) != nil {
 			return lineError(s.header, "%q already has other values; remove those, or rename the column", name)
 		}
+	}
+	e.addSheet(source, s, table)
+	return nil
+}
+
+func (e *Each) addSheet(source string, s *sheet, table uint32) {
+	for i, name := range s.names {
 		e.add(name, s.column(i), table)
 	}
 	for _, text := range s.warnings {
 		e.warn("%s: %s", source, text)
 	}
-	return nil
 }
 
 // open opens the file after an @, and returns its name for messages.

@@ -220,9 +220,42 @@ func TestSpellingsOfOtherToolsKeepTheirValuesAndShowThatOfRC(t *testing.T) {
 	}
 }
 
+func TestAListFromASpreadsheetHasItsCellsAsValues(t *testing.T) {
+	for content, want := range map[string]string{
+		"\"0.1\"\n\"a \"\"b\"\"\"\n":    `0.1|a "b"`,
+		"sep=;\n1;;\n;;\n\"\"\n2;;\n":   "1|2",
+		"# rates\n\"0,001\"\n\"0,5\"\n": "0.001|0.5",
+		"1,2\n3,\n":                     "1,2|3,", // each line of several columns stays one value
+		"\"a\" -b\n":                    `"a" -b`,
+		"My report\n\"\"\n1\n2\n":       "line 1: the row",
+		"1\n2\n\nTotal\n":               "line 4: the row",
+		"1\n#DIV/0!\n":                  "line 2: #DIV/0!",
+		",,\n":                          "no values",
+	} {
+		path := filepath.Join(t.TempDir(), "values.CSV")
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		e, err := ParseEach([]string{"x=@" + path}, nil)
+		if err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: error %v, want %s", content, err, want)
+		} else if err == nil && strings.Join(e.Axes[0].Values, "|") != want {
+			t.Errorf("%q: %q, want %s", content, e.Axes[0].Values, want)
+		}
+	}
+}
+
+func TestAHeaderInAListOfValuesIsRefused(t *testing.T) {
+	for _, content := range []string{"x\n1\n", "\"X\"\na\n", "model,lr\na,1\n", "\"model\";\"lr\"\na;0,5\n", "model\tlr\na\t1\n"} {
+		if _, err := ParseEach([]string{fileFlag(t, content)}, nil); err == nil || !strings.Contains(err.Error(), "--each @") {
+			t.Errorf("%q: error %v, want advice to read a table", content, err)
+		}
+	}
+}
+
 func TestATableThatIsGivenForOneNameGetsAWarning(t *testing.T) {
 	for content, warns := range map[string]bool{
-		"model,lr\na,1\n": true, "\"model\";\"lr\"\na;1\n": true, "model\tlr\na\t1\n": true,
+		"model,opt\na,b\n": true, "\"model\";\"opt\"\na;b\n": true, "model\topt\na\tb\n": true,
 		"a\nb\n": false, "[1,2]\n[3,4]\n": false, "cd a; make\ncd b; make\n": false,
 	} {
 		e := parsed(t, fileFlag(t, content))

@@ -117,15 +117,35 @@ func rangeSpelling(value string, alone bool) string {
 	return first + "-" + last + ":" + step
 }
 
+func isSpreadsheet(path string) bool {
+	ending := strings.ToLower(filepath.Ext(path))
+	return ending == ".csv" || ending == ".tsv"
+}
+
 // looksLikeTable reports whether the lines of a file for one name seem to be rows.
 func looksLikeTable(path string, lines []string) bool {
 	header := strings.FieldsFunc(lines[0], func(r rune) bool { return strings.ContainsRune(separators, r) })
 	named := !slices.ContainsFunc(header, func(word string) bool { return !isName(strings.Trim(word, `" `)) })
 	divided := !slices.ContainsFunc(lines, func(line string) bool { return !strings.ContainsAny(line, separators) })
-	if ending := strings.ToLower(filepath.Ext(path)); ending == ".csv" || ending == ".tsv" {
+	if isSpreadsheet(path) {
 		return len(lines) > 1 && (named || divided)
 	}
 	return len(lines) > 1 && named && divided
+}
+
+// startsWithHeader reports whether the first line of a file for one name is unmistakably a header:
+// it is that name, or it names several columns and the next line has as many cells with a number.
+func startsWithHeader(name string, lines []string) bool {
+	if len(lines) < 2 {
+		return false
+	}
+	header, first := looseRow(lines[0]), looseRow(lines[1])
+	headings := header.values()
+	if len(headings) == 1 {
+		return strings.EqualFold(nameOf(headings[0]), name)
+	}
+	named := len(headings) > 1 && !slices.ContainsFunc(headings, func(text string) bool { return !isName(text) })
+	return named && len(first.cells) == len(header.cells) && slices.ContainsFunc(first.values(), isNumber)
 }
 
 // valuesOfWord returns the values of a word of the command that is only {NAME}, or nil.

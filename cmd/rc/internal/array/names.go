@@ -35,7 +35,7 @@ func nameOf(heading string) string {
 
 // setNames takes the names from the first row.
 func (s *sheet) setNames(header row) error {
-	s.header = header.line
+	s.header, s.quotedHeader = header.line, slices.ContainsFunc(header.cells, func(c cell) bool { return c.quoted })
 	for _, c := range header.cells {
 		heading := trim(c.text)
 		switch name := nameOf(heading); {
@@ -82,10 +82,9 @@ func (s *sheet) checkNames() error {
 
 // namesInFirstRow reports whether the row below the header has only names, also above all numbers.
 func (s *sheet) namesInFirstRow() bool {
-	isValue := func(c cell) bool {
-		return nameOf(c.text) == "" || slices.Contains([]string{"auto", "default", "none", "null", "inf"}, strings.ToLower(c.text))
-	}
-	return !slices.ContainsFunc(s.rows[0].cells, isValue) && s.textAboveNumbers()
+	isValue := func(c cell) bool { return nameOf(c.text) == "" || keyword().MatchString(c.text) }
+	markedAsJob := s.rows[0].cells[0].quoted && !s.quotedHeader
+	return !markedAsJob && !slices.ContainsFunc(s.rows[0].cells, isValue) && s.textAboveNumbers()
 }
 
 func sameFileType(heading string, values []string) bool {

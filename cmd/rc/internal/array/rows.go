@@ -38,6 +38,24 @@ type row struct {
 	cells []cell
 }
 
+// values returns the text of the cells that are not empty.
+func (r row) values() (values []string) {
+	for _, c := range r.cells {
+		if c.filled() {
+			values = append(values, c.text)
+		}
+	}
+	return values
+}
+
+// label returns the first value, or "".
+func (r row) label() string {
+	if at := slices.IndexFunc(r.cells, cell.filled); at >= 0 {
+		return r.cells[at].text
+	}
+	return ""
+}
+
 // sheet is the table of --each @FILE. Each row has a cell for each name.
 type sheet struct {
 	header   int // the line of the names
@@ -48,6 +66,9 @@ type sheet struct {
 	bytes    int      // of the cells in rows
 	emptyRow int      // the line of the first row below the header that has cells and no value, or 0
 	warnings []string // each begins with its line
+
+	separator    string
+	quotedHeader bool // a heading is in quotes
 }
 
 func lineError(line int, format string, args ...any) error {
@@ -56,11 +77,25 @@ func lineError(line int, format string, args ...any) error {
 
 // readSheet reads the result of fileText as CSV or TSV. The error is a *textfile.Error, unless the text is empty.
 func readSheet(text string) (*sheet, error) {
-	r, err := newRowReader(text)
+	text, separator, err := cutSeparatorLine(text)
 	if err != nil {
 		return nil, err
 	}
-	s := &sheet{}
+	s, err := readTable(text, separator)
+	if err == nil {
+		return s, nil
+	}
+	if below, err := readBelowTitle(text, separator); below != nil {
+		return below, err
+	}
+	return s, err
+}
+
+// readTable reads a table that starts with its header. It detects the separator if that is "". With
+// an error, it returns the rows that it has read so far.
+func readTable(text, separator string) (*sheet, error) {
+	s := &sheet{separator: cmp.Or(separator, separatorOf(text))}
+	r := newRowReader(text, s.separator)
 	var header row
 	for {
 		next, err := r.read()
@@ -76,16 +111,40 @@ func readSheet(text string) (*sheet, error) {
 			header = next
 			err = s.setNames(header)
 		default:
-			err = s.addRow(header, next, r.csv.Comma)
+			err = s.addRow(header, next)
 		}
 		if err != nil {
-			return nil, err
+			return s, err
 		}
 	}
 }
 
+// readColumn reads the lines of a spreadsheet that has one column and no header, as the values of
+// name. It returns nil if a line is not a single cell. Each of lines has its whole text in one cell.
+func readColumn(name string, lines []row) (*sheet, error) {
+	s := &sheet{names: []string{name}, headings: []string{name}}
+	for _, line := range lines {
+		text := line.label()
+		if separatorLine().MatchString(text) {
+			continue
+		}
+		r, err := newRowReader(text, separatorOf(text)).read()
+		cells := slices.DeleteFunc(r.cells, cell.blank)
+		if err != nil || len(cells) > 1 {
+			return nil, nil
+		}
+		if len(cells) == 1 {
+			s.rows = append(s.rows, row{line.line, cells})
+		}
+	}
+	if s.rows == nil {
+		return nil, errNoValues
+	}
+	return s, s.checkCells()
+}
+
 // addRow adds the cells of a row that are below a name. The others must be empty.
-func (s *sheet) addRow(header, r row, separator rune) error {
+func (s *sheet) addRow(header, r row) error {
 	named := row{line: r.line}
 	for i, c := range r.cells {
 		switch {
@@ -103,8 +162,8 @@ func (s *sheet) addRow(header, r row, separator rune) error {
 	}
 	switch {
 	case len(named.cells) < len(s.names):
-		return lineError(r.line, "the row ends before the column %q of line %d; empty cells also need a separator", s.headings[len(named.cells)], s.header)
-	case len(r.cells) > len(header.cells) && separator != '\t': // a separator in a value may have moved an empty cell there
+		return lineError(r.line, "the row ends before the column %q of line %d; add a separator for each empty cell, or remove the row if %.40q is not a job", s.headings[len(named.cells)], s.header, r.label())
+	case len(r.cells) > len(header.cells) && s.separator != "\t": // a separator in a value may have moved an empty cell there
 		return lineError(r.line, "the row has %d cells, and line %d has %d; quote values that contain a separator, or remove the separator at the end", len(r.cells), s.header, len(header.cells))
 	case slices.EqualFunc(named.cells, s.headings, func(c cell, name string) bool { return c.text == name }):
 		return lineError(r.line, "the row repeats the header in line %d; remove it", s.header)
@@ -138,27 +197,30 @@ var separatorLine = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^\s*"?(?i:sep)=([^"\n]?)"?[,;\t ]*(?:\n|$)`)
 })
 
-func newRowReader(text string) (*rowReader, error) {
-	separator := ""
-	if m := separatorLine().FindStringSubmatch(text); m != nil {
-		lines := strings.Count(m[0], "\n")
-		if separator = m[1]; separator == "" || !strings.Contains(separators+"|", separator) {
-			return nil, lineError(max(lines, 1), "sep= names the separator %q; use a comma, a semicolon, a tab or |", separator)
-		}
-		text = strings.Repeat("\n", lines) + text[len(m[0]):]
-	} else {
-		separator = separatorOf(text)
+// cutSeparatorLine returns the separator that a text names, or "", and the text with that line left empty.
+func cutSeparatorLine(text string) (rest, separator string, err error) {
+	m := separatorLine().FindStringSubmatch(text)
+	if m == nil {
+		return text, "", nil
 	}
+	lines := strings.Count(m[0], "\n")
+	if separator = m[1]; separator == "" || !strings.Contains(separators+"|", separator) {
+		return "", "", lineError(max(lines, 1), "sep= names the separator %q; use a comma, a semicolon, a tab or |", separator)
+	}
+	return strings.Repeat("\n", lines) + text[len(m[0]):], separator, nil
+}
+
+func newRowReader(text, separator string) *rowReader {
 	r := &rowReader{csv: csv.NewReader(strings.NewReader(text)), text: text, line: 1}
 	r.csv.Comma = rune(separator[0])
 	r.csv.FieldsPerRecord = -1
 	r.csv.LazyQuotes = true                    // for a quote inside a cell, as in a command; read checks the others
 	r.csv.TrimLeadingSpace = separator != "\t" // it would skip empty cells
-	return r, nil
+	return r
 }
 
 // separatorOf returns the separator in the first line that has one outside of quotes. That is the header,
-// unless the table has one column or a title.
+// unless the table has one column.
 func separatorOf(text string) string {
 	quoted := false
 	for line := range strings.Lines(text) {

@@ -88,24 +88,19 @@ func TestCellsAreWhatTheirAuthorMeans(t *testing.T) {
 		{"\"\"\t\"a\"\n\"1\"\t\"x\"\n", "a=x", "index"},
 		{"a,b\n1, \"\"\"" + strings.Repeat(",", 20000) + "\"\n", `a=1 b="` + strings.Repeat(",", 20000), ""},
 		{"a\n1\n\n2\n", "a=1|2", ""},
-		{"a;b;c\nx;0,001;12,5\ny;1,00E-04;-0,5\n", "a=x|y b=0.001|1.00E-04 c=12.5|-0.5", "line 2: c has decimal commas"},
-		{"a;b\n0,001;0,1\n", "a=0.001 b=0.1", "line 2: b has decimal commas"},
+		{"a;b;c\nx;0,001;12,5\ny;1,00E-04;-0,05\n", "a=x|y b=0.001|1.00E-04 c=12.5|-0.05", "line 2: c has decimal commas"},
+		{"a\tb\n0,05\t\"64,64\"\n", "a=0.05 b=64,64", "line 2: a has decimal commas"},
+		{"sep=;\na\n0,5\n1,5e-4\n", "a=0.5|1.5e-4", "line 3: a has decimal commas"},
+		{"a;b\nx;\"0,2\"\ny;\"1,3\"\n", "a=x|y b=0,2|1,3", `line 2: "0,2" is passed with its comma`},
+		{"a;b\n0.5;2.500\n", "a=0.5 b=2.500", ""},
+		{"a,b\n1.00E+10,1.5E+12\n", "a=1.00E+10 b=1.5E+12", ""},
+		{"a,b\n'-a b',\"'--amp\"\n", "a='-a b' b='--amp", `"'--amp" is passed unchanged`},
 		{"a\tb\n1\t2\t\n", "a=1 b=2", ""},
-		{"a,b\nx,1\n,\nAll on A100,\n", "a=x|All on A100 b=1|", "line 4: the row has only"},
 		{"a,b\nx,1\nbaseline,\n", "a=x|baseline b=1|", ""},
-		{"a\tb\n0,5\t\"64,64\"\n", "a=0.5 b=64,64", "line 2: a has decimal commas"},
 		{"a,b\n\"0,1\",3.10\n\"0,01\",3.11\n", "a=0.1|0.01 b=3.10|3.11", "line 2: a has decimal commas"},
-		{"sep=;\na\n0,5\n", "a=0.5", "line 3: a has decimal commas"},
 		{"a,b\nx,\"0,1\"\n", "a=x b=0,1", `line 2: "0,1" is passed with its comma`},
-		{"a;b\nx;1.234,5\n", "a=x b=1.234,5", "line 2: \"1.234,5\" is formatted"},
 		{"a,b\nx,\"1,000,000\"\n", "a=x b=1,000,000", "is formatted"},
-		{"a;b\nx;1\u00a0234\n", "a=x b=1\u00a0234", "is formatted"},
-		{"a,b\nx,−1\n", "a=x b=−1", "is formatted"},
-		{"a,b\nx,(1.5)\n", "a=x b=(1.5)", "is formatted"},
-		{"a,b\nx,０．５\n", "a=x b=０．５", "is formatted"},
-		{"a,b\nx,1.23457E+11\n", "a=x b=1.23457E+11", "is formatted"},
 		{"Run,Values\nmodel,lr\nx,1\n", "Run=model|x Values=lr|1", "line 2: the row has text"},
-		{"a,b\nx,1\nTotal,1\n", "a=x|Total b=1|1", `line 3: the row "Total"`},
 		{"a,b\nx,1\ny,2\nx,1\n", "a=x|y|x b=1|2|1", "line 4: the row repeats line 2"},
 		{"a,b\n,\n-a,\n,-b\n", "a=-a| b=|-b", "line 2: a row with only empty cells"},
 		{"a\n-a\n\"\"\n", "a=-a", "line 3: a row with only empty cells"},
@@ -123,53 +118,165 @@ func TestAnAmbiguousTableIsRefusedWithItsLine(t *testing.T) {
 		wide += fmt.Sprint(",a", i)
 	}
 	for text, want := range map[string]string{
-		"My runs,,\n,,\na,b,c\n1,2,3\n":      `line 1: "My runs" is the only column name`,
-		"Runs,,\na,b,c\n1,2,3\n":             `line 1: "Runs" is the only column name`,
-		"\nRuns\n\na;b;c\n1;2;3\n":           `line 2: "Runs" is the only column name`,
-		"Runs\na\tb\tc\n1\t2\t3\n":           `line 1: "Runs" is the only column name`,
-		"Runs, March\na\tb\tc\n1\t2\t3\n":    "line 2: the row ends before",
-		"Run,Values,\na,b,c\n1,2,3\n":        "line 2: column 3 has a value",
-		"# exported\na,b\n1,2\n":             "line 1: # can begin",
-		"a,b\n1,2\n#3,4\n":                   "line 3: # can begin",
-		"resnet,0.1\nvit,0.2\n":              `line 1: "0.1" is not a valid column name`,
-		"sep=;\n2nd rate;b\n1;2\n":           `line 2: "2nd rate"`,
-		"My runs\nlr\n1\n2\n":                `line 1: "My runs" is not a valid column name`,
-		"My runs, by Ann\na,b\nx,2\n":        `line 1: "My runs" is not a valid column name`,
-		"data/a.txt\ndata/b.txt\n":           `line 1: "data/a.txt" is not a valid column name`,
-		"a-b,a.b\n1,2\n":                     "line 1: two columns",
-		"a-b,c\n1,2\na-b,c\n":                "line 3: the row repeats the header",
-		"sep=:\na:b\n1:2\n":                  "line 1: sep=",
-		"a,A\n1,2\n":                         "line 1: two columns",
-		",a,b\nvit,x,y\n":                    "line 2: column 1 has a value",
-		"a,b\nx,0,5\n":                       "line 2: column 3 has a value",
-		"a\n0,5\n":                           "line 2 has a value in column 2",
-		"a,b,c\n\"1\n\",2,3\n1,3\n":          `line 4: the row ends before the column "c"`,
-		"a,b\n1;2\n":                         "line 2: the row ends",
-		"a,b\n1,\"x\n2,y\n":                  "line 2: column 2 has mismatched quotes",
-		"a,b\n1,\"x\n2,\"y\"\n":              "line 2: column 2 has mismatched quotes",
-		"a,b\n\"x\" y,\"z\"\n":               "line 2: column 1 has mismatched quotes",
-		"a,b\n1,2\na,b\n3,4\n":               "line 3: the row repeats the header",
-		"a,b\n1,#DIV/0!\n":                   "line 2: #DIV/0!",
-		"a;b\nx;1\ny;64,64\n":                "line 3: 64,64 can be a list or a number",
-		"a;b\n0,001;1\n1;12.000\n":           "line 3: 12.000 could contain",
-		"lr;layers\n0,001;64,64\n":           "line 2: 64,64 can be",
-		"lr\tsteps\n0,5\t1,000\n":            "line 2: 1,000 can be",
-		"a\tgpus\nx\t0,1\ny\t2,3\n":          "line 2: 0,1 can be",
-		"lr;gpus\n0,01;0,1\n0,02;2,3\n":      "line 3: 2,3 can be",
-		"a,lr,flag\nx,1,-f\ny,0,5,\n":        "line 3: the row has 4 cells",
-		"a,layers,flag\nx,[64,64],\n":        "line 2: the row has 4 cells",
-		"a;b\n0.5;0,5\n":                     "line 2: 0,5 can be",
-		"a;b\n0.5;0,1\n":                     "line 2: 0,1 can be",
-		"a;b\nx;0,1\ny;0,1,2\n":              "line 2: 0,1 can be",
-		"a,b\n1,gr\xf6\xdfe\n":               "line 2: the byte 0xF6",
-		"a,b\n,\n":                           "line 1: the table has only a header row",
-		"\n,,\n":                             "empty",
-		"PK\x03\x04\x14\x00":                 "save it as CSV",
-		wide + "\n":                          "line 1: the table has more than 32 columns",
-		"a\n" + strings.Repeat("1\n", 10001): "line 10002: the table has more than 10000 rows",
+		"Runs, March\na\tb\tc\n1\t2\t3\n":     "line 2: the row ends before",
+		"Run,Values,\na,b,c\n1,2,3\n":         "line 2: column 3 has a value",
+		"a,b\n1,2\n#3,4\n":                    "line 3: # can begin",
+		"resnet,0.1\nvit,0.2\n":               `line 1: "0.1" is not a valid column name`,
+		"sep=;\n2nd rate;b\n1;2\n":            `line 2: "2nd rate"`,
+		"My runs\nlr\n1\n2\n":                 `line 1: "My runs" is not a valid column name`,
+		"My runs, by Ann\na,b\nx,2\n":         `line 1: "My runs" is not a valid column name`,
+		"data/a.txt\ndata/b.txt\n":            `line 1: "data/a.txt" is not a valid column name`,
+		"a-b,a.b\n1,2\n":                      "line 1: two columns",
+		"a-b,c\n1,2\na-b,c\n":                 "line 3: the row repeats the header",
+		"sep=:\na:b\n1:2\n":                   "line 1: sep=",
+		"a,A\n1,2\n":                          "line 1: two columns",
+		",a,b\nvit,x,y\n":                     "line 2: column 1 has a value",
+		"a,b\nx,0,5\n":                        "line 2: column 3 has a value",
+		"a\n0,5\n":                            "line 2 has a value in column 2",
+		"a,b,c\n\"1\n\",2,3\n1,3\n":           `line 4: the row ends before the column "c"`,
+		"a,b\n1;2\n":                          "line 2: the row ends",
+		"a,b\n1,\"x\n2,y\n":                   "line 2: column 2 has mismatched quotes",
+		"a,b\n1,\"x\n2,\"y\"\n":               "line 2: column 2 has mismatched quotes",
+		"a,b\n\"x\" y,\"z\"\n":                "line 2: column 1 has mismatched quotes",
+		"a,b\n1,2\na,b\n3,4\n":                "line 3: the row repeats the header",
+		"a;gpus\nx;0,2\ny;1,3\n":              "line 2: 0,2 can be a list or a number; write 0.2",
+		"lr;gpus\n0,01;0,1\n0,02;2,3\n":       "line 2: 0,1 can be",
+		"lr\tsteps\n0,05\t1,000\n":            "line 2: 1,000 can be",
+		"a;steps\nx;500\ny;2.500\n":           "line 3: 2.500 could contain",
+		"a;decay\nx;0,1e-4\n":                 "line 2: 0,1e-4 can be",
+		"sep=;\na\n0,5\n":                     "line 3: 0,5 can be",
+		"a;b\nx;1.234,5\n":                    `line 2: "1.234,5" is formatted`,
+		"a;b\nx;1\u00a0234\n":                 "is formatted",
+		"a,b\nx,−1\n":                         "is formatted",
+		"a,b\nx,(1.5)\n":                      "is formatted",
+		"a,b\nx,０．５\n":                        "is formatted",
+		"a,b\nx,1.23457E+11\n":                "is formatted",
+		"a,b\nx,'--amp\n":                     `line 2: "'--amp" has characters that protect`,
+		"a,b\nx,=\"007\"\n":                   "has characters that protect",
+		"model,,\nresnet,adam,x\nvit,sgd,y\n": `line 1: "model" is the only column name`,
+		"layer types\nconv,relu\nfc,gelu\n":   `line 1: "layer types" is the only column name`,
+		",opt\nresnet,adam\nvit,sgd\n":        `line 1: "opt" is the only column name`,
+		"0.1\nfull\n32\n":                     `line 1: "0.1" is not a valid column name`,
+		"My runs\nresnet,0.1\nvit,0.2\n":      `line 1: "My runs" is the only column name`,
+		"My runs\na;b\nx;1\ny;0,5\n":          "line 4: 0,5 can be",
+		"a,b\n1,#DIV/0!\n":                    "line 2: #DIV/0!",
+		"a;b\nx;1\ny;64,64\n":                 "line 3: 64,64 can be a list or a number",
+		"a;b\n0,001;1\n1;12.000\n":            "line 3: 12.000 could contain",
+		"lr;layers\n0,001;64,64\n":            "line 2: 64,64 can be",
+		"a\tgpus\nx\t0,1\ny\t2,3\n":           "line 2: 0,1 can be",
+		"a,lr,flag\nx,1,-f\ny,0,5,\n":         "line 3: the row has 4 cells",
+		"a,layers,flag\nx,[64,64],\n":         "line 2: the row has 4 cells",
+		"a;b\n0.5;0,5\n":                      "line 2: 0,5 can be",
+		"a;b\n0.5;0,1\n":                      "line 2: 0,1 can be",
+		"a;b\nx;0,1\ny;0,1,2\n":               "line 2: 0,1 can be",
+		"a,b\n1,gr\xf6\xdfe\n":                "line 2: the byte 0xF6",
+		"a,b\n,\n":                            "line 1: the table has only a header row",
+		"\n,,\n":                              "empty",
+		"PK\x03\x04\x14\x00":                  "save it as CSV",
+		wide + "\n":                           "line 1: the table has more than 32 columns",
+		"a\n" + strings.Repeat("1\n", 10001):  "line 10002: the table has more than 10000 rows",
 	} {
 		if got, _, err := tableOf(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.50q: %.50s, error %v, want %s", text, got, err, want)
+		}
+	}
+}
+
+func TestATitleAboveAnUnmistakableHeaderIsSkipped(t *testing.T) {
+	for _, title := range []string{
+		"Runs\n", "My runs||\n||\n", "\nRuns\n\n", "# exported\n", "|Runs|\n", "Sweep 3, by Ann\n", "\"Runs; all, 5\"\"\"||\n", "Runs\nDate:|2026-01-05\n\n", "sep=|\nRuns\n",
+	} {
+		for _, separator := range []string{",", ";", "\t"} {
+			text := strings.ReplaceAll(title+"a|b|c\nx|1|2\ny|5|\n", "|", separator)
+			if got, warnings, err := tableOf(text); got != "a=x|y b=1|5 c=2|" || !strings.Contains(warnings, "skipped as a title") || err != nil {
+				t.Errorf("%q: %s, warnings %q, error %v", text, got, warnings, err)
+			}
+		}
+	}
+	for text, want := range map[string]string{
+		"My runs,\nmodel,opt\nvit,sgd\n": "model=vit opt=sgd",
+		"Runs!\nmodel,opt\nvit,sgd\n":    "model=vit opt=sgd",
+		"My runs\n\nlr\n0.1\n0.2\n":      "lr=0.1|0.2",
+		"Runs\nlr;n\n0,001;1\n0,5;2\n":   "lr=0.001|0.5 n=1|2",
+		"sep=|\nRuns\na|b\nx,y|1\nz|2\n": "a=x,y|z b=1|2",
+	} {
+		if got, _, err := tableOf(text); got != want || err != nil {
+			t.Errorf("%q: %s, error %v; want %s", text, got, err, want)
+		}
+	}
+}
+
+func TestARowThatIsNoJobIsRefusedUnlessItsFirstCellIsQuoted(t *testing.T) {
+	// > marks the row.
+	for _, marked := range []string{
+		"a,b\nx,1\n>Total,5\n",
+		"a,b\nx,y\n>total:,\n",
+		"a,b,c\nx,y,1\n>,TOTAL,1\n",
+		"a,b\nx,1\n>Subtotal,1\ny,2\n",
+		"a,b\nx,2\ny,3\n>Sum,5\n",
+		"a,b\nx,2\ny,3\n>Sum,5\nMean,2.5\n",
+		"a,b\nx,2\ny,3\n>mean,2.5\n",
+		"a,b\nx,2\ny,3\n>,5\n",
+		"a,b\n1,2\n2,3\n>合計,5\n",
+		"a;b\nx;0,01\ny;0,02\n>Average;0,015\n",
+		"a,b\nx,10\ny,20\nz,40\n>Mittelwert,23.33\n",
+		"a,b\n0.1,32\n0.01,64\n>0.11,96\n",
+		"a,b\n1e-3,7\n3e-4,7\n1e-5,7\n>4.367e-4,7\n",
+		"a,b\n>,ms\nx,1\n",
+		"a,b\n>-,[1/s]\nx,1\n",
+		"a,b\nx,1\n>(name),GB\n",
+		"batch size,time\n>samples,s\n32,1\n",
+		"a,b,c\n>model,rate,width\nx,1,2\n",
+		"a\n>(s)\n1\n",
+		"a,b\n>,-\nx,1\n",
+		"a\n1\n2\n>Ann's runs\n",
+		"a,b\nx,1\n,\n>All on A100,\n",
+		"a,b\nx,p\ny,q\n>Source: Ann,\n",
+	} {
+		before, after, _ := strings.Cut(marked, ">")
+		want := fmt.Sprintf("line %d: the row", 1+strings.Count(before, "\n"))
+		if got, _, err := tableOf(before + after); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "quotes") {
+			t.Errorf("%q: %s, error %v; want %s", marked, got, err, want)
+		}
+		end := strings.IndexAny(after, ",;\n")
+		quoted := before + `"` + after[:end] + `"` + after[end:]
+		if got, warnings, err := tableOf(quoted); err != nil || !strings.Contains(got, after[:end]) || strings.Contains(warnings, "job") {
+			t.Errorf("%q: %s, warnings %q, error %v", quoted, got, warnings, err)
+		}
+	}
+	if _, warnings, err := tableOf("\"a\",\"b\"\n\"x\",1\n\"Total\",1\n"); err != nil || !strings.Contains(warnings, "line 3") {
+		t.Errorf("a total in a file that quotes all text: warnings %q, error %v", warnings, err)
+	}
+}
+
+func TestOrdinaryRowsRunEvenIfTheyHappenToAddUp(t *testing.T) {
+	for _, text := range []string{
+		"reduction,epochs\nsum,4\n",
+		"reduction,epochs\nmean,4\nsum,4\n",
+		"reduction,epochs\nmean,2\nnone,2\nsum,4\n",
+		"reduction,epochs\nsum,3\nmax,5\nmean,4\n",
+		"pooling,epochs\ncls,4\nlast,4\nmean,4\n",
+		"loss,weight\ntotal,1\nce,2\n",
+		"seed\n1\n2\n3\n",
+		"seed\n0\n1\n2\n3\n",
+		"seed\n41\n43\n42\n",
+		"name,seed,epochs,width\na,1,10,256\nb,2,20,512\nc,3,30,768\n",
+		"lr,batch\n0.1,8\n0.1,8\n0.1,16\n0.1,32\n",
+		"lr,seed\n0.1,1\n0.01,2\n0.11,4\n",
+		"dropout\n0.1\n0.2\n0.3\n",
+		"lr\n0.1\n0.001\n0.05\n",
+		"flag,seed\n--amp,1\n--ema,2\n,3\n",
+		"batch,seed\n32,1\n64,2\nauto,3\n",
+		"layers,heads\nall,auto\n2,4\n",
+		"size,seed\ns,1\nm,2\n",
+		"precision\nbf16\n16\n32\n",
+		"name,flags\namp,--amp\nno amp,\n",
+		"prompt,seed\na red cat,\na dog,1\na blue fish,\n",
+		"prompt\ncat\ndog\na red fish\n",
+	} {
+		var e Each
+		if err := e.AddTable("t.csv", strings.NewReader(text)); err != nil || e.Size() != strings.Count(text, "\n")-1 {
+			t.Errorf("%q: %d jobs, error %v", text, e.Size(), err)
 		}
 	}
 }
@@ -231,7 +338,7 @@ func TestAHugeFileIsRefusedWithLittleMemory(t *testing.T) {
 
 // FuzzSheet: any text is a table or has an error with its line, and any cell that encoding/csv writes is read back.
 func FuzzSheet(f *testing.F) {
-	for _, text := range []string{"a,b\n1,\"x\"\"\n\"\n", "sep=;\n\na;b;\n0,5; \"\"", "a\tb\n\t\"", "a, ", "\n\n,\"\n"} {
+	for _, text := range []string{"a,b\n1,\"x\"\"\n\"\n", "sep=;\n\na;b;\n0,5; \"\"", "a\tb\n\t\"", "a, ", "\n\n,\"\n", "My runs,\n\na,b\n-,s\nx,1\n", ",a\n0,1e999\n1,\n2,2\n", "a,b\nx,1\ny,2.5\nSum,3.5"} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, data string) {
@@ -245,6 +352,15 @@ func FuzzSheet(f *testing.F) {
 		}
 		if err == nil && slices.ContainsFunc(s.rows, func(r row) bool { return len(r.cells) != len(s.names) }) {
 			t.Fatalf("rows %v for the names %q", s.rows, s.names)
+		}
+		if err == nil { // a cell is part of the text, apart from a converted comma and doubled quotes
+			plain := strings.NewReplacer(",", ".", `"`, "")
+			whole := plain.Replace(text)
+			for _, r := range s.rows {
+				if r.line <= s.header || slices.ContainsFunc(r.cells, func(c cell) bool { return !strings.Contains(whole, plain.Replace(c.text)) }) {
+					t.Fatalf("the row %+v is not below the header in %q", r, text)
+				}
+			}
 		}
 		value := "<" + text + ">"
 		for _, separator := range separators {

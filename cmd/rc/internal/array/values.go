@@ -167,8 +167,11 @@ func fileText(file io.Reader) (string, error) {
 	return text, nil
 }
 
-// fileValues returns the lines of a file without the space around them, and how many comments it has left out.
-func fileValues(file io.Reader) (values []string, comments int, err error) {
+var errNoValues = errors.New("the file has no values; write one per line")
+
+// fileValues returns the lines of a file, each as one cell without the space around it, and how many comments it
+// has left out.
+func fileValues(file io.Reader) (values []row, comments int, err error) {
 	data, err := textfile.ReadAll(file, textfile.MaxSize)
 	if err != nil {
 		return nil, 0, err
@@ -178,6 +181,8 @@ func fileValues(file io.Reader) (values []string, comments int, err error) {
 		number++
 		switch line = strings.TrimFunc(line, textfile.Blank); {
 		case line == "":
+		case formulaError().MatchString(line):
+			return nil, 0, lineError(number, formulaAdvice, line)
 		case line[0] == '#':
 			comments++
 		case len(values) == model.MaxMembers:
@@ -193,11 +198,11 @@ func fileValues(file io.Reader) (values []string, comments int, err error) {
 			if room < 0 {
 				return nil, 0, errTooLong
 			}
-			values = append(values, line)
+			values = append(values, row{number, []cell{{text: line}}})
 		}
 	}
 	if len(values) == 0 {
-		return nil, 0, errors.New("the file has no values; write one per line")
+		return nil, 0, errNoValues
 	}
 	return values, comments, nil
 }
