@@ -137,7 +137,7 @@ func newCluster(t *testing.T, ids ...string) *cluster {
 			return c.nodes[to].forward.dial(ctx)
 		})
 		c.nodes[id] = n
-		config := Config{NodeID: id, Instance: "instance-of-" + id, Access: NewAccess(tokens, c.machine.View, slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler), Streams: new(Streams)}
+		config := Config{NodeID: id, Instance: "instance-of-" + id, Version: "version-of-" + id, Access: NewAccess(tokens, c.machine.View, slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler), Streams: new(Streams)}
 		config.OwnMachine = func(a *model.Agent) bool { return a.Host == id }
 		config.Issuers = plainIssuers{}
 		config.Reads = newReads(1)

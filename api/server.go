@@ -63,6 +63,7 @@ const (
 type Config struct {
 	NodeID   string
 	Instance string  // UUID of this process, new at each start
+	Version  string  // of this program, for wire.HeaderVersion
 	Access   *Access // the same value for New and NewInternal
 	Logger   *slog.Logger
 	// EventsTokenInURL reports whether readers of events can send their token as ?token=. The
@@ -173,6 +174,10 @@ func (s *server) ServeHTTP(plain http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set(wire.HeaderInstance, s.Instance)
 	w.Header().Set(wire.HeaderNode, s.NodeID)
+	w.Header().Set(wire.HeaderVersion, s.Version)
+	if id, guarded := strings.CutSuffix(r.Header.Get(wire.HeaderRequestID), wire.VersionGuard); guarded {
+		r.Header.Set(wire.HeaderRequestID, id)
+	}
 	if !s.internal {
 		peer.DropHeaders(r.Header)
 	}

@@ -160,15 +160,3 @@ func TestHoldRequests(t *testing.T) {
 		}
 	})
 }
-
-func TestAReportThatIgnoresItsEndIsAnError(t *testing.T) {
-	bubble(t, func(t *testing.T, n *network) {
-		n.serve(t, "a:1", "c1", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"by":"user"}`)) })
-		c, _ := n.client(t, Options{})
-		for _, until := range []string{"", "2026-04-01"} {
-			if _, err := c.UsageBetween(t.Context(), "", "", until, false); (err != nil) != (until != "") {
-				t.Errorf("until %q: %v", until, err)
-			}
-		}
-	})
-}

@@ -165,6 +165,7 @@ func TestUnixSocketNeedsNoAddress(t *testing.T) {
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(wire.HeaderInstance, "i")
+		w.Header().Set(wire.HeaderVersion, "0.11.0")
 		io.WriteString(w, `{"role":"admin"}`)
 	})}
 	go server.Serve(l)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"rcd/internal/pki"
+	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -158,6 +159,7 @@ const codeUnreachable = "unreachable"
 // Code returns outcome_unknown if the change may have taken effect. Otherwise it returns the error
 // code of a controller that responded, or "unreachable" if none did. If the controllers returned
 // different codes, overloaded takes precedence, and halted is used only if there is no other.
+// It is controller_too_old if all controllers that responded are older than the previous release.
 func (e *OutageError) Code() string {
 	if e.Unknown {
 		return wire.CodeOutcomeUnknown
@@ -166,6 +168,9 @@ func (e *OutageError) Code() string {
 		return wire.CodeOverloaded
 	}
 	code := codeUnreachable
+	if slices.ContainsFunc(e.Failures, func(f Failure) bool { return isTooOld(f.Err) }) {
+		code = codeTooOld
+	}
 	for _, f := range e.Failures {
 		if refusal, ok := errors.AsType[*APIError](f.Err); ok {
 			if code = refusal.Code; code != wire.CodeHalted {
@@ -214,6 +219,8 @@ func (e *OutageError) what() string {
 		return "host " + host + " is not connected; retried for " + short(e.Waited)
 	}
 	switch e.Code() {
+	case codeTooOld:
+		return "no controller can be used"
 	case wire.CodeNotInCluster:
 		return "no responding controller belongs to a cluster"
 	case wire.CodeHalted:
@@ -258,6 +265,8 @@ func (e *OutageError) Hint() string {
 			again = ", or retry with the same request ID " + e.RequestID
 		}
 		return "The request may have taken effect. Check before you retry" + again + "."
+	case codeTooOld:
+		return upgradeHint
 	case codeUnreachable:
 		if remedy := e.remedy(); remedy != "" {
 			return remedy
@@ -272,6 +281,9 @@ func (e *OutageError) Hint() string {
 	}
 	return "A quorum of the controllers must be running and connected. Show their state: rc raft peers"
 }
+
+// upgradeHint says what to do about a controller that is too old.
+const upgradeHint = "Use the rc that matches the cluster, or " + version.UpgradeStep + ". Show the versions: rc version"
 
 // unreachableHint returns what to do if no node has responded. A controller that cannot start logs its repair.
 func (e *OutageError) unreachableHint() string {
@@ -301,6 +313,8 @@ func (e *OutageError) remedy() (remedy string) {
 func remedyFor(err error) string {
 	var unknown *tls.CertificateVerificationError
 	switch {
+	case isTooOld(err):
+		return upgradeHint
 	case errors.Is(err, pki.ErrNotMember):
 		return "Check the addresses in RC_CONTROLLER, or ask an administrator for a join code and run rc login with it."
 	case errors.As(err, &unknown):

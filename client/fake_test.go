@@ -113,7 +113,9 @@ func (n *network) serve(t *testing.T, address, id string, h http.HandlerFunc) {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if id != "" {
 			w.Header().Set(wire.HeaderInstance, "00000000-0000-4000-8000-000000000000")
+			w.Header().Set(wire.HeaderVersion, "0.11.0")
 			w.Header().Set(wire.HeaderNode, id)
+			r.Header.Set(wire.HeaderRequestID, strings.TrimSuffix(r.Header.Get(wire.HeaderRequestID), wire.VersionGuard))
 		}
 		switch {
 		case r.URL.Path != pathLeader:

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
+	"rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -80,6 +81,9 @@ func (f *forwarding) RoundTrip(r *http.Request) (*http.Response, error) {
 		// A controller that runs is found first, because a request may wait for minutes.
 		n, err := f.client.findRunning(r.Context())
 		if err != nil {
+			return nil, err
+		}
+		if err := f.client.checkVersion(r.Context(), n, f.call.path); isTooOld(err) {
 			return nil, err
 		}
 		resp, err := f.client.sendWithRefresh(r.Context(), repeatable, isUnauthorized, func() (*http.Response, error) {
@@ -175,6 +179,9 @@ func (c *Client) watch(ctx context.Context, n *node) error {
 // fail sends the response if no controller has sent one.
 func (f *forwarding) fail(w http.ResponseWriter, r *http.Request, err error) {
 	status, e := http.StatusServiceUnavailable, wire.Error{Code: wire.CodeNoLeader, Message: err.Error()}
+	if isTooOld(err) {
+		e = wire.Error{Code: codeTooOld, Message: err.Error() + "; " + version.UpgradeStep}
+	}
 	if f.changes && f.call.maybe.Load() {
 		status, e.Code = http.StatusGatewayTimeout, wire.CodeOutcomeUnknown
 		w.Header().Set(wire.HeaderRequestID, r.Header.Get(wire.HeaderRequestID))

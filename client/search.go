@@ -419,7 +419,12 @@ func everyFailed(state []nodeState) bool {
 // noneCanWork reports whether every node has failed in a way that retrying cannot fix, such as an
 // untrusted certificate.
 func (c *search[T]) noneCanWork(state []nodeState) bool {
-	return !c.awaitRestore && !slices.ContainsFunc(state, func(s nodeState) bool { return !s.irrelevant() && remedyFor(s.last) == "" })
+	return !slices.ContainsFunc(state, func(s nodeState) bool {
+		if s.irrelevant() || isTooOld(s.last) {
+			return false
+		}
+		return c.awaitRestore || remedyFor(s.last) == ""
+	})
 }
 
 // untilRetry returns the time until a node is available again.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -368,6 +369,10 @@ func (c *Client) openStream(ctx context.Context, n *node, path string, connected
 	switch {
 	case err == nil:
 		n.learnName(resp.Header)
+		if err := c.checkVersion(ctx, n, path); err != nil {
+			_ = conn.Close()
+			return openedStream{}, err
+		}
 		return opened(conn, resp.Header), nil
 	case resp == nil:
 		return openedStream{}, limit.explain(err)
@@ -376,7 +381,8 @@ func (c *Client) openStream(ctx context.Context, n *node, path string, connected
 		resp.Body.Close()
 		return c.openBody(limit.ctx, n, path) // a proxy has removed or rejected the upgrade
 	}
-	return openedStream{}, limit.explain(refusal(n, resp))
+	err = limit.explain(refusal(n, resp))
+	return openedStream{}, cmp.Or(c.checkVersion(ctx, n, path), err)
 }
 
 // opened returns a stream whose response has these headers.

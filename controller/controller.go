@@ -234,7 +234,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		c.spawn(func() { c.followAddress(c.life.ctx, config.Advertise) })
 	}
 	c.serve(api.Config{
-		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
+		NodeID: config.NodeID, Instance: ident.New(), Version: config.Version, Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
 		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.node.Addresses,
 		Journal: c.journal, OwnMachine: ownMachine(), Issuers: new(idtoken.Verifier), Reads: c.reads,
 	})

@@ -36,6 +36,7 @@ type resultsAPI struct {
 
 func (a *resultsAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set(wire.HeaderInstance, "1")
+	w.Header().Set(wire.HeaderVersion, "0.11.0")
 	refuse := func(status int, code, message string) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)

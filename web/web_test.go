@@ -35,6 +35,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	send := func(status int, body any) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set(wire.HeaderInstance, "1")
+		w.Header().Set(wire.HeaderVersion, "0.11.0")
 		w.WriteHeader(status)
 		_ = json.NewEncoder(w).Encode(body)
 	}

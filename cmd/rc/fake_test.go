@@ -39,7 +39,6 @@ import (
 //	stalled             the first request after the output gets no response, and the job ends
 //	unread              cannot be read after its end
 //	numb                the first change takes effect without a response
-//	old                 sessions are not supported
 //	cat                 prints its stdin
 //	id:ID               has this ID
 //	after:N             running for N requests
@@ -65,7 +64,6 @@ type controller struct {
 	// without a response, shown that of reads of lists, beats that of heartbeats.
 	hanging, looks, views, muted, shown, beats int
 	polls                                      int  // number of reads of the device list
-	upgraded                                   bool // set by the script command "upgrade"
 	leaderless                                 bool // see the command leaderless of scripts
 	admin                                      bool // the token is that of an administrator, and c1 is the only controller
 }
@@ -97,6 +95,16 @@ func newController(host string) *controller {
 	mux.HandleFunc("GET /v1/events", c.events)
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /v1/", c.fixture)
+	mux.HandleFunc("GET /v1/ps", c.ps)
+	for _, pattern := range []string{"GET /v1/arrays/{id}", "GET /v1/hosts/{id}/results"} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			refuse(w, 404, wire.CodeNotFound, "there is no "+r.PathValue("id"))
+		})
+	}
+	mux.HandleFunc("POST /v1/volumes:list", listVolumes)
+	mux.HandleFunc("POST /v1/bundles", func(w http.ResponseWriter, _ *http.Request) {
+		refuse(w, 507, wire.CodeDiskFull, "the disks of the controllers are full")
+	})
 	mux.HandleFunc("DELETE /v1/devices/{id}", retire)
 	mux.HandleFunc("DELETE /v1/hosts/{id}", retire)
 	mux.HandleFunc("DELETE /v1/members/{id}", removeMember)
@@ -137,8 +145,10 @@ func newController(host string) *controller {
 	})
 	c.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(wire.HeaderInstance, "00000000-0000-4000-8000-000000000000")
+		w.Header().Set(wire.HeaderVersion, "0.11.0")
 		w.Header().Set(wire.HeaderNode, "c1")
 		w.Header().Set(wire.HeaderLeader, "c1")
+		r.Header.Set(wire.HeaderRequestID, strings.TrimSuffix(r.Header.Get(wire.HeaderRequestID), wire.VersionGuard))
 		if r.URL.Query().Get("stale") == "true" {
 			w.Header().Set(wire.HeaderAge, "12000")
 		}
@@ -217,9 +227,6 @@ func (c *controller) submit(w http.ResponseWriter, r *http.Request) {
 	c.requests[r.Header.Get(wire.HeaderRequestID)] = job
 	if req.Kind == describe.KindHold {
 		job.Kind, job.Command, job.steps = describe.KindHold, []string{"hold"}, strings.Fields(req.Reason)
-	}
-	if step(job.steps, "old") != nil {
-		job.SessionSeconds = 0
 	}
 	if id := step(job.steps, "id"); id != nil {
 		job.ID = id[0]
@@ -311,23 +318,12 @@ func number(s string) int {
 	return n
 }
 
-// find returns a job by its ID, or for reads also by a unique prefix.
+// find returns a job by its ID.
 func (c *controller) find(w http.ResponseWriter, r *http.Request) *fakeJob {
-	var fit []*fakeJob
 	for _, job := range c.jobs {
 		if job.ID == r.PathValue("id") {
 			return job
 		}
-		if r.Method == http.MethodGet && strings.HasPrefix(job.ID, r.PathValue("id")) {
-			fit = append(fit, job)
-		}
-	}
-	if len(fit) == 1 {
-		return fit[0]
-	}
-	if len(fit) > 1 {
-		refuse(w, 400, wire.CodeAmbiguous, "it fits more than one job; write more of the ID")
-		return nil
 	}
 	refuse(w, 404, wire.CodeNotFound, "there is no job "+r.PathValue("id")+"; look with: rc jobs")
 	return nil

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -127,9 +128,6 @@ func (c *controller) fixture(w http.ResponseWriter, r *http.Request) {
 	if c.leaderless && path == "/v1/status" {
 		path += "?leaderless"
 	}
-	if c.upgraded && path == "/v1/members" {
-		path += "?upgraded"
-	}
 	if _, ok := fixtures[path+"?admin"]; ok && c.admin {
 		path += "?admin"
 	}
@@ -169,7 +167,12 @@ func (c *controller) devices(w http.ResponseWriter, r *http.Request) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !r.URL.Query().Has("slots") { // like an older controller, it responds with its devices
+	params := r.URL.Query()
+	q := wire.DeviceQuery{Slots: params.Has("slots"), Prefix: params.Get("prefix"), Use: wire.DeviceUse(params.Get("use"))}
+	if ids := params.Get("ids"); ids != "" {
+		q.IDs = strings.Split(ids, ",")
+	}
+	if !q.Slots {
 		c.shown++
 		c.polls++
 	}
@@ -182,7 +185,49 @@ func (c *controller) devices(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}
-	reply(w, 200, all)
+	reply(w, 200, slices.DeleteFunc(all, func(d wire.DeviceView) bool { return !q.Selects(&d) }))
+}
+
+// ps returns the rows for the jobs in the fixture of /v1/state.
+func (c *controller) ps(w http.ResponseWriter, r *http.Request) {
+	var state wire.State
+	if err := json.Unmarshal([]byte(fixtures["/v1/state"]), &state); err != nil {
+		panic(err)
+	}
+	c.count(&c.shown)
+	q := r.URL.Query()
+	excludes := func(name, value string) bool {
+		return q.Get(name) != "" && !slices.Contains(strings.Split(q.Get(name), ","), value)
+	}
+	out, places := wire.JobRows{Rows: []wire.JobRow{}}, map[string]int{}
+	for i, j := range slices.Concat(state.Jobs, state.Queued) {
+		row := j.Row(wire.RowDetail(q.Get("detail")))
+		if i >= len(state.Jobs) && len(j.Gates) == 0 {
+			places[j.DeviceID]++
+			row.QueuePlace = places[j.DeviceID]
+		}
+		if start, ok := state.ExpectedStarts[j.ID]; ok {
+			row.ExpectedStart = &start
+		}
+		needsPlace := q.Has("in_queue") || q.Has("for_device")
+		switch {
+		case excludes("submitter", j.Submitter), excludes("name", j.Name), excludes("ids", j.ID), j.Submitter == q.Get("except"):
+		case needsPlace && row.QueuePlace == 0:
+		default:
+			out.Rows = append(out.Rows, row)
+		}
+	}
+	reply(w, 200, out)
+}
+
+// listVolumes fails for every host that exists.
+func listVolumes(w http.ResponseWriter, r *http.Request) {
+	var in wire.VolumesRequest
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Host == "none" {
+		refuse(w, 404, wire.CodeNotFound, "there is no such host")
+		return
+	}
+	refuse(w, 500, wire.CodeStoreError, "internal error in controller c1")
 }
 
 // mute blocks a request until the client disconnects. The caller holds c.mu.

@@ -34,7 +34,6 @@ var fixtures = map[string]string{
 "reasons":[{"code":"device_busy","message":"box:gpu0 is held by ann@box with job j-41."},{"code":"behind","message":"2 jobs ahead of it could take a device that it could use."}],
 "expected_start":{"earliest":"2026-01-02T03:04:05Z","latest":"2026-01-02T05:04:05Z","note":"Later jobs can make it later."}}`,
 
-	"/v1/members?upgraded": `{"feature_level":8,"generation":1,"members":[]}`,
 	"/v1/members": `{"feature_level":3,"generation":1,"members":[
 {"id":"c1","incarnation":"i1","supports":3,"build":"v1.4.0","since":"2026-01-02T03:04:05Z"},
 {"id":"c2","incarnation":"i2","supports":4,"build":"","since":"2026-01-02T03:04:05Z"}]}`,
@@ -83,6 +82,8 @@ var fixtures = map[string]string{
 "now":"2026-01-02T03:04:05Z","uptime_ms":7322000,"holdoff_ms":0,"agents":2,"agents_attached":1,"counts":{"jobs running":1,"devices ready":1},"plain_http":"10.0.0.1:8080",
 "alarms":[{"code":"write_off_withheld","since":"2026-01-02T03:00:00Z","message":"4 of 8 hosts are silent; look at the network"}]}`,
 
+	"/v1/members/c2/removal": `{"controller":"c2"}`,
+	"/v1/members/c3/removal": `{"controller":"c3"}`,
 	"/v1/members/c4/removal": `{"controller":"c4","quorum":{"voters":2,"reachable":2,"needed":2},"warnings":["without c4, rack r1 is decisive"]}`,
 	"/v1/raft/peers": `{"peers":[
 {"id":"c1","leader":false,"voter":true,"address":"10.0.0.1:7000","http":"10.0.0.1:8080","self":true,"reachable":true,"last_log_index":4120,"applied_index":4119,"term":7,"build":"v1.4.1"},

@@ -124,12 +124,6 @@ func TestScripts(t *testing.T) {
 				defer c.mu.Unlock()
 				c.leaderless = true
 			},
-			"upgrade": func(ts *testscript.TestScript, _ bool, _ []string) {
-				c := ts.Value(controllerKey{}).(*controller)
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				c.upgraded = true
-			},
 			"admin": func(ts *testscript.TestScript, _ bool, _ []string) {
 				c := ts.Value(controllerKey{}).(*controller)
 				c.mu.Lock()

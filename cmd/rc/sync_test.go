@@ -222,6 +222,7 @@ func TestEvictedBundleIsStoredAgain(t *testing.T) {
 
 func refuseAsController(w http.ResponseWriter, status int, code string) {
 	w.Header().Set(wire.HeaderInstance, "00000000-0000-4000-8000-000000000000")
+	w.Header().Set(wire.HeaderVersion, "0.11.0")
 	w.Header().Set(wire.HeaderNode, "c1")
 	refuse(w, status, code, "the reason; the remedy")
 }

@@ -25,7 +25,7 @@ func TestEachGroupOfARevokedNameGetsItsCommand(t *testing.T) {
 		{Name: "speech", Members: []string{"bob"}},
 		{Name: "solo", Members: []string{"ann"}},
 	})
-	if len(got) != 2 || !strings.HasSuffix(got[0], "rc group set vision --members bob,eve") || !strings.HasSuffix(got[1], "rc group set solo --members ''") {
+	if len(got) != 2 || !strings.HasSuffix(got[0], "rc group set vision --remove ann") || !strings.HasSuffix(got[1], "rc group set solo --remove ann") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -12,6 +12,7 @@ import (
 func TestAJobWithASessionIsNotReportedToContinue(t *testing.T) {
 	c := clientOf(t, 0, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(wire.HeaderInstance, "c1")
+		w.Header().Set(wire.HeaderVersion, "0.11.0")
 		w.WriteHeader(http.StatusUnauthorized)
 	})
 	for session, want := range map[time.Duration]string{0: "continues", 20 * time.Second: "stopped after 20s"} {

@@ -29,10 +29,10 @@ type volumeProject struct {
 	root    string
 	entries []string // of .rc.yaml
 	cluster Cluster
-	// stableID is what /v1/whoami reports, and raftID what /v1/raft/status reports.
-	stableID, raftID string
-	requests         atomic.Int32
-	warnings         []string
+	// stableID is what /v1/whoami reports.
+	stableID string
+	requests atomic.Int32
+	warnings []string
 }
 
 func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
@@ -43,7 +43,7 @@ func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
 	p.cluster.Client = clientOf(t, 0, func(w http.ResponseWriter, r *http.Request) {
 		p.requests.Add(1)
 		w.Header().Set("Content-Type", "application/json")
-		id := map[string]string{"/v1/whoami": p.stableID, "/v1/raft/status": p.raftID}[r.URL.Path]
+		id := map[string]string{"/v1/whoami": p.stableID}[r.URL.Path]
 		_, _ = fmt.Fprintf(w, `{"name": "ann", "leader": "c1", "cluster_id": %q}`, id)
 	})
 	p.cluster.Events = func(e Event) { p.warnings = append(p.warnings, fmt.Sprint(e)) }
@@ -255,19 +255,13 @@ func TestACheckoutIsWarnedOnceOfASharedWritableEntry(t *testing.T) {
 	p.warned("")
 }
 
-func TestLocationsSurviveARestoreIntoNewControllers(t *testing.T) {
+func TestLocationsSurviveANewClusterIDOrANewCA(t *testing.T) {
 	p := newVolumeProject(t, "data:ro")
+	p.cluster.Config.Pin = pki.Pin{1}
 	p.place("data=box:" + ownDir)
-	p.raftID = "restored"
+	p.stableID = "second" // the stored key of a CA takes precedence
 	p.submits("data=box:", nil)
-
-	// An older controller reports only its Raft ID, but the CA is restored too.
-	p = newVolumeProject(t, "data:ro")
-	p.stableID, p.raftID, p.cluster.Config.Pin = "", "first", pki.Pin{1}
-	p.place("data=box:" + ownDir)
-	p.raftID = "restored"
-	p.submits("data=box:", nil)
-	p.stableID, p.cluster.Config.Pin = "first", pki.Pin{2} // an upgrade, and a new CA
+	p.stableID, p.cluster.Config.Pin = "first", pki.Pin{2} // a new CA
 	p.submits("data=box:", nil)
 }
 

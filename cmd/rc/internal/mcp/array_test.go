@@ -31,6 +31,7 @@ func (f *arrayAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w.Header().Set(wire.HeaderInstance, "1")
+	w.Header().Set(wire.HeaderVersion, "0.11.0")
 	switch r.URL.Path {
 	case "/v1/arrays":
 		var in wire.ArrayRequest

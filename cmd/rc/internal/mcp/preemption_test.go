@@ -43,6 +43,7 @@ func TestAnAgentLearnsHowToGetKeptAndPreemptibleDevices(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set(wire.HeaderInstance, "1")
+		w.Header().Set(wire.HeaderVersion, "0.11.0")
 		if body, known := bodies[r.URL.Path]; !known {
 			http.NotFound(w, r)
 		} else if err := json.NewEncoder(w).Encode(body); err != nil {
