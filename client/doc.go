@@ -9,6 +9,8 @@
 // An overloaded controller is not an outage. The client retries on the same connection with
 // exponential backoff, for up to Options.OverloadTimeout. Streams and waits retry without a limit.
 //
+// The client refuses controllers that are older than the previous release; see version.go.
+//
 // Programs start with Connect, or with New if they have their own configuration. To read the code,
 // start with call.go (requests), search.go (retries), overload.go (backoff), reconnect.go
 // (connections that resume) and stream.go (output).

@@ -21,7 +21,7 @@ func TestAnAlertHasATitleThatItsDetailDoesNotRepeat(t *testing.T) {
 			"Controller c2 is unreachable", []alertLine{{Text: "check it:"}, {"one", true}, {"two", true}}},
 		{wire.Problem{Headline: "box is hot", Hosts: "box", Message: "box is hot, so jobs are slow"}, "box is hot", []alertLine{{Text: "jobs are slow"}}},
 		{wire.Problem{Headline: "box2's disk is full", Message: "ann uses 5 GB"}, "box2's disk is full", []alertLine{{Text: "ann uses 5 GB"}}},
-		// An older controller sends no title.
+		// Problems that earlier versions stored have no headline.
 		{wire.Problem{Message: "the clocks differ (c2 +9 s), so times are wrong"}, "the clocks differ", []alertLine{{Text: "(c2 +9 s), so times are wrong"}}},
 		{wire.Problem{Code: "fan_stopped"}, "fan_stopped", nil},
 	} {

@@ -22,10 +22,12 @@ var fixtures = map[string]string{
 {"device":{"id":"box:gpu2","host":"box","name":"gpu2","state":"unhealthy"},"elapsed_seconds":0,"heartbeat_age_seconds":2,"quarantine_reason":"fan stopped","quarantine_category":"fault"},
 {"device":{"id":"far:gpu0","host":"far","name":"gpu0","state":"unknown"},"holder":"bob@far","job_id":"j-42","kind":"hold","reason":"profiling","elapsed_seconds":59,"heartbeat_age_seconds":400,"not_declared":true}]`,
 
-	"/v1/explain": `{"selector":"vram>=40G","matching":["box:gpu0","box:gpu1"],"free":["box:gpu1"],"queue_depth":2}`,
+	"/v1/explain": `{"selector":"vram>=40G","matching":["box:gpu0","box:gpu1"],"free":["box:gpu1"],"queue_depth":2,
+"availability":{"box:gpu0":"busy","box:gpu1":"free"}}`,
 
 	// With a runtime; see explain.
 	"/v1/explain?long": `{"selector":"vram>=40G","matching":["box:gpu0","box:gpu1","box:gpu2","far:gpu0"],"free":["box:gpu1"],"queue_depth":2,
+"availability":{"box:gpu0":"busy","box:gpu1":"free","box:gpu2":"quarantined","far:gpu0":"undeclared"},
 "max_runtime_seconds":43200,"tolerating":["box:gpu0","box:gpu2","far:gpu0"],"more_devices":3,"devices":[
 {"device_id":"box:gpu0","state":"busy","job_id":"j-41","holder":"ann@box","latest_end":"2026-01-02T04:04:05Z","tolerates":true},
 {"device_id":"box:gpu2","state":"unhealthy","quarantine_reason":"fault","detail":"fan stopped","tolerates":true},

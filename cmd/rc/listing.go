@@ -22,8 +22,7 @@ type watching struct {
 const watchPause = 2 * time.Second
 
 // readFunc reads a list after a change as described by since. It returns a function
-// that prints the list, and the index for the next read; 0 if the controller does not
-// support waiting for a change.
+// that prints the list, and the index for the next read; 0 if the response has none.
 type readFunc func(since client.Since) (show func(io.Writer) error, index uint64, err error)
 
 // show prints a list once, or with --watch after each change. On a terminal, a new

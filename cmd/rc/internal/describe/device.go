@@ -120,7 +120,7 @@ func printQuarantine(w io.Writer, d *wire.Describe) {
 		_, _ = fmt.Fprintf(w, "its host requires a manual return to service: rc clear %s\n", d.Device.ID)
 	case d.ReturnsByItself:
 		_, _ = fmt.Fprintln(w, "it returns to service automatically once this is fixed")
-	case d.RecoveryWindowSeconds == 0: // from a controller of the ancestor
+	case d.RecoveryWindowSeconds == 0: // the controller could not read the history of recoveries
 	case d.RecoveriesRemaining == 0:
 		_, _ = fmt.Fprintf(w, "recovered automatically %d times within %s; now return it to service with: rc clear %s\n", len(d.Recoveries), window, d.Device.ID)
 	default:

@@ -22,8 +22,8 @@ func PrintExplanation(w io.Writer, e *wire.Explain) error {
 	}
 	free := strings.Join(append([]string{fmt.Sprintf("%d/%d", n.Of(wire.DeviceFree), n.Total)}, n.Unavailable()...), ", ")
 	table.PrintWrapped(w, "free: ", free)
-	if _, err := fmt.Fprintf(w, "queue depth: %d\n", e.QueueDepth); err != nil || e.Tolerating == nil {
-		return err // from a controller of the ancestor
+	if _, err := fmt.Fprintf(w, "queue depth: %d\n", e.QueueDepth); err != nil {
+		return err
 	}
 	if e.MaxRuntimeSeconds > 0 {
 		_, _ = fmt.Fprintf(w, "time limit: %s is allowed on %d of %s\n",

@@ -30,7 +30,7 @@ func (q *queueReporter) update(view *wire.JobView) {
 	}
 	q.position = view.QueuePosition
 	if view.Waiting == nil || len(view.Waiting.Reasons) == 0 {
-		return // from a controller of the ancestor
+		return
 	}
 	why, expected := describe.WhyItWaits(view.Waiting.Reasons), view.Waiting.ExpectedStart
 	var latest time.Time
