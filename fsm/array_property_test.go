@@ -48,10 +48,8 @@ func (s *stream) arrayBody() any {
 func TestArraysKeepTheirLimitsAndCounts(t *testing.T) {
 	const rounds, entries = 12, 250
 	random := rand.New(rand.NewPCG(seedOf(t), 39))
-	l := newLog(t)
-	l.lead()
-	latest(l)
-	s := newStream(seeded{random}, l, 4)
+	s := drawStream(t, seeded{random}, 4, command.LevelResults, rounds*entries)
+	l := s.l
 	seen := map[string]int{}
 	var backups [][]byte
 	for round := range rounds {

@@ -52,7 +52,7 @@ func failsAfter(l *log, device string, ms int64) {
 }
 
 func TestAllMembersCountAsOneSubmitBelowTheLevel(t *testing.T) {
-	l := began(t)
+	l := beganAt(t, levelMembers-1)
 	l.addGPUs("box", 2)
 	job := selecting("vram")
 	l.ok(submit(job, job, job, job, job, job))

@@ -12,11 +12,9 @@ import (
 	"rcd/model"
 )
 
-// arrayLog returns a log at the current feature level with a host of some devices.
+// arrayLog returns a log with a host of some devices.
 func arrayLog(tb testing.TB, devices int) *log {
 	l := began(tb)
-	l.ok(&command.MemberPut{ID: "c1", Incarnation: "x", Supports: featureLevel})
-	l.ok(&command.FeatureRaise{Level: featureLevel})
 	r := register("box", "i1")
 	for i := range devices {
 		r.Devices = append(r.Devices, spec(fmt.Sprint("gpu", i), 0, "pool", "a"))

@@ -47,11 +47,9 @@ func loaded(b *testing.B, devices, jobs int) *log {
 	return l
 }
 
-// beganLarge returns a log at the highest feature level. It has no checks and no limit of the queue, because
-// batches add jobs.
+// beganLarge returns a log without checks and without a limit of the queue, because batches add jobs.
 func beganLarge(b *testing.B) *log {
 	l := began(b)
-	l.raiseTo(featureLevel)
 	l.check = false
 	l.m.work.settings.MaxQueued = 1 << 40
 	return l

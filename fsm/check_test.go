@@ -20,7 +20,6 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 		{"a row modified in place", func(v *View) { v.jobs.get(1).Note = "changed" }, "modified in place"},
 		{"the digest", func(v *View) { v.digest.low++ }, "computed from the rows"},
 		{"the meta row", func(v *View) { v.meta.LastJob++ }, "computed from the rows"},
-		{"a queue key", func(v *View) { dropLast(&v.queue) }, "index 0 "},
 		{"a state", func(v *View) { dropLast(&v.byState) }, "index 1 "},
 		{"an ended job's age", func(v *View) { v.byEnd.clear() }, "index 2 "},
 		{"a pinned job", func(v *View) { dropLast(&v.pinned) }, "index 6 "},
@@ -72,8 +71,23 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 	}
 }
 
+// TestCheckFindsAMissingQueueKey: fair_turns decides which index contains the queue.
+func TestCheckFindsAMissingQueueKey(t *testing.T) {
+	for fairTurns, breakIt := range []func(*View){
+		func(v *View) { dropLast(&v.queue) },
+		func(v *View) { dropLast(&v.lines) },
+	} {
+		l := busyBox(t)
+		l.ok(configured("fair_turns", int64(fairTurns)))
+		breakIt(l.m.work)
+		if err := l.m.Check(); !errors.Is(err, ErrInvariant) || !strings.Contains(err.Error(), "index ") {
+			t.Errorf("fair_turns=%d: found %v, want a broken index", fairTurns, err)
+		}
+	}
+}
+
 func TestCheckFindsAnActiveJobInsideAJobInsideAHold(t *testing.T) {
-	l := latest(box(t))
+	l := box(t)
 	hold := l.running(l.queued(holdOf("box:gpu1", 600)))
 	middle := l.running(l.ok(submit(inside(hold))).Jobs[0])
 	inner := *l.running(l.ok(submit(inside(hold))).Jobs[0])

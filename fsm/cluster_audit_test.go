@@ -40,10 +40,9 @@ func (l *log) wantAudit(want ...string) {
 }
 
 func TestEachAcceptedChangeHasOneAuditRecordWithoutHashes(t *testing.T) {
-	l := began(t)
-	l.raiseTo(levelAudit - 1)
+	l := beganAt(t, levelAudit-1)
 	l.requested("early", &command.QuotaSet{User: "bob", Devices: 1})
-	l.raiseTo(levelAudit)
+	l.raiseTo(featureLevel)
 	code, token := secretHash("code"), secretHash("token")
 	l.requested("create", &command.TokenCreate{Hash: code, Name: "ann", Role: model.RoleClient, Join: true})
 	l.requested("join", &command.TokenExchange{Code: code, Hash: token})
@@ -72,7 +71,6 @@ func TestEachAcceptedChangeHasOneAuditRecordWithoutHashes(t *testing.T) {
 
 func TestAuditRecordsStayFor90DaysUpToTheirLimit(t *testing.T) {
 	l := began(t)
-	l.raiseTo(levelAudit)
 	l.requested("old", &command.CARotate{})
 	l.advanceMS(90 * dayMS)
 	l.requested("new", &command.CARotate{})
@@ -92,7 +90,6 @@ func TestAuditRecordsStayFor90DaysUpToTheirLimit(t *testing.T) {
 
 func TestAuditRecordsSurviveRestores(t *testing.T) {
 	l := began(t)
-	l.raiseTo(levelAudit)
 	l.requested("before", &command.QuotaSet{User: "ann", Devices: 1})
 	backup := l.backup()
 	l.requested("after", &command.QuotaSet{User: "ann", Devices: 2})
@@ -105,8 +102,7 @@ func TestAuditRecordsSurviveRestores(t *testing.T) {
 
 	next := newLog(t)
 	next.stamp = l.stamp + 89*dayMS*nsPerMS
-	next.lead()
-	next.raiseTo(levelAudit)
+	next.begin(featureLevel)
 	next.requested("own", &command.QuotaSet{User: "bob", Devices: 1})
 	restore(next, "old")
 	next.wantAudit("quota.set before", "quota.set own", "backup.restore restore")

@@ -9,12 +9,6 @@ import (
 	"rcd/model"
 )
 
-func (l *log) recordCapacity() {
-	l.tb.Helper()
-	l.ok(member("c1", levelCapacity))
-	l.ok(raise(levelCapacity, "c1"))
-}
-
 // wantCapacity compares the capacity of each host since a day, in hours.
 func (l *log) wantCapacity(day int64, hours map[string]int64) {
 	l.tb.Helper()
@@ -30,7 +24,6 @@ func (l *log) wantCapacity(day int64, hours map[string]int64) {
 
 func TestCapacityIsTheTimeForWhichDevicesExisted(t *testing.T) {
 	l := began(t)
-	l.recordCapacity()
 	l.advanceMS((today+1)*dayMS - startOfTime + 15*hourMS)
 	var gpus []model.DeviceSpec
 	for i := range 32 {
@@ -58,10 +51,10 @@ func TestCapacityIsTheTimeForWhichDevicesExisted(t *testing.T) {
 }
 
 func TestDaysBeforeTheUpgradeHaveNoCapacity(t *testing.T) {
-	l := box(t)
+	l := boxAt(t, levelCapacity-1)
 	l.advanceMS(hourMS)
 	l.wantCapacity(today, nil)
-	l.recordCapacity()
+	l.raiseTo(featureLevel)
 	l.advanceMS((today+1)*dayMS - startOfTime + 2*hourMS)
 	if got := l.m.View().Capacity(today*dayMS, l.stamp/nsPerMS); got.TotalMS != 0 || len(got.HostMS) != 0 || got.KnownFromMS != (today+1)*dayMS {
 		t.Errorf("with the day of the upgrade: %+v", got)

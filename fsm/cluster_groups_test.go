@@ -227,9 +227,9 @@ func TestLawsHoldWithTeams(t *testing.T) {
 	const rounds, entries = 6, 400
 	seed, seen := seedOf(t), map[WaitCode]int{}
 	for round := range uint64(rounds) {
-		l := latest(began(t))
+		s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, 74+round))}, 3, command.LevelGroups, entries)
+		l := s.l
 		l.ok(configured("preempt_after_ms", 0))
-		s := newStream(seeded{rand.New(rand.NewPCG(seed, 74+round))}, l, 3)
 		s.adjust = s.addResults
 		for range 8 {
 			b := s.register()

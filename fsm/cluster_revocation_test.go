@@ -32,9 +32,7 @@ func rebind(name, subject string) *command.PersonSet {
 
 // signedInAt returns a cluster at a feature level, in which zoe has the token "leaked".
 func signedInAt(t *testing.T, level uint32) *log {
-	l := box(t)
-	l.ok(member("c1", level))
-	l.ok(raise(level, "c1"))
+	l := boxAt(t, level)
 	l.ok(addStaff)
 	l.ok(zoeSignsIn("leaked"))
 	return l
@@ -85,9 +83,7 @@ func TestRevokedTokenDoesNotReturnUnderAnotherName(t *testing.T) {
 
 func TestRestoringALostClusterKeepsARevocationAfterAnUnblock(t *testing.T) {
 	backup := signedInAt(t, featureLevel).backup()
-	l := newLog(t)
-	l.lead()
-	latest(l)
+	l := began(t)
 	for _, step := range []any{addStaff, zoeSignsIn("leaked"), revokeZoe, unblockZoe} {
 		l.ok(step)
 	}
@@ -114,25 +110,29 @@ func TestSignInTokensAcrossAnUpgrade(t *testing.T) {
 	t.Run("revoked before and unblocked after", func(t *testing.T) {
 		l := signedInAt(t, command.LevelSignIn)
 		l.ok(revokeZoe)
-		latest(l).ok(unblockZoe)
+		l.raiseTo(featureLevel)
+		l.ok(unblockZoe)
 		l.refused(command.SignInBlocked, zoeRefreshes("leaked"))
 		l.ok(zoeSignsIn("later"))
 	})
 	t.Run("issuer removed before and added after", func(t *testing.T) {
 		l := signedInAt(t, command.LevelSignIn)
 		l.ok(&command.IssuerRemove{Name: "staff"})
-		latest(l).ok(addStaff)
+		l.raiseTo(featureLevel)
+		l.ok(addStaff)
 		l.refused(command.SignInBlocked, zoeRefreshes("leaked"))
 	})
 	t.Run("name rebound before and returned after", func(t *testing.T) {
 		l := signedInAt(t, command.LevelSignIn)
 		l.ok(rebind("zoey", "1"))
 		l.ok(rebind("zoey", "2"))
-		latest(l).ok(rebind("zoe", "1"))
+		l.raiseTo(featureLevel)
+		l.ok(rebind("zoe", "1"))
 		l.refused(command.SignInBlocked, zoeRefreshes("leaked"))
 	})
 	t.Run("created before and revoked after", func(t *testing.T) {
-		l := latest(signedInAt(t, command.LevelSignIn))
+		l := signedInAt(t, command.LevelSignIn)
+		l.raiseTo(featureLevel)
 		l.ok(&command.TokenRevoke{Target: "t-1"})
 		l.ok(unblockZoe)
 		l.refused(command.SignInBlocked, zoeSignsIn("leaked"))
@@ -140,7 +140,8 @@ func TestSignInTokensAcrossAnUpgrade(t *testing.T) {
 	t.Run("expired but never revoked", func(t *testing.T) {
 		l := signedInAt(t, command.LevelSignIn)
 		l.expireSignIns()
-		latest(l).ok(unblockZoe)
+		l.raiseTo(featureLevel)
+		l.ok(unblockZoe)
 		l.ok(addStaff)
 		l.ok(zoeRefreshes("leaked"))
 	})

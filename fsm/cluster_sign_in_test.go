@@ -13,7 +13,6 @@ func signInOf(name, subject string, claims ...string) *command.SignIn {
 
 func withIssuer(t *testing.T) *log {
 	l := box(t)
-	latest(l)
 	l.ok(&command.IssuerSet{Issuer: model.Issuer{Name: "staff", URL: "u", Client: "rc", NameClaim: "name", Require: []string{"g=gpu"}}})
 	l.ok(&command.GroupSet{Name: "vision", SetClaim: true, Claim: "g=vision"})
 	l.ok(signInOf("zoe", "1", "g=vision"))

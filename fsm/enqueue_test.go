@@ -9,9 +9,11 @@ import (
 )
 
 // box is a host with gpu0, which has a ceiling of one hour, and gpu1 without a ceiling.
-func box(tb testing.TB) *log {
+func box(tb testing.TB) *log { return boxAt(tb, featureLevel) }
+
+func boxAt(tb testing.TB, level uint32) *log {
 	tb.Helper()
-	l := began(tb)
+	l := beganAt(tb, level)
 	l.ok(register("box", "i1", spec("gpu0", 3600, "rack", "r3", "vram", "80G"), spec("gpu1", 0)))
 	// Jobs of a silent host are lost after 5 minutes; see retain for the default.
 	l.ok(configured("retain_disconnected_jobs", 0))
@@ -232,6 +234,7 @@ func TestAHighPriorityStreamStarvesNoJob(t *testing.T) {
 
 func TestAnArrayIsAllOrNothingAtEveryBound(t *testing.T) {
 	l := box(t)
+	l.ok(configured("fair_turns", 0)) // with turns, results have no positions
 	l.queued(pinned("box:gpu0"))
 	l.ok(&command.ConfigSet{Settings: []command.Setting{{Name: "max_queued", Value: 3}, {Name: "max_array", Value: 5}, {Name: "max_selectors", Value: 1}}})
 	one := pinned("box:gpu0")

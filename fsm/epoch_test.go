@@ -154,7 +154,7 @@ func TestUndecodableEntriesHaltAndChangeNothing(t *testing.T) {
 }
 
 func TestSettingsAreCheckedAndAllOrNothing(t *testing.T) {
-	l := box(t)
+	l := boxAt(t, firstLevel)
 	set := func(pairs ...command.Setting) *command.ConfigSet { return &command.ConfigSet{Settings: pairs} }
 	l.refused(command.BadRequest, set())
 	l.refused(command.UnknownSetting, set(command.Setting{Name: "aging_ms", Value: 1}, command.Setting{Name: "colour", Value: 1}))
@@ -163,13 +163,12 @@ func TestSettingsAreCheckedAndAllOrNothing(t *testing.T) {
 	l.refused(command.SettingRefused, set(command.Setting{Name: "request_min_age_ms", Value: 15*minuteMS - 1}))
 	l.refused(command.UnknownSetting, set(command.Setting{Name: "max_bundle_bytes", Value: 1 << 20})) // as by an older build
 	l.refused(command.UnknownSetting, set(command.Setting{Name: "max_bundle_share_bytes", Value: 1 << 20}))
-	l.ok(&command.MemberPut{ID: "c1", Supports: command.LevelBundles})
-	l.ok(raise(command.LevelBundles, "c1"))
+	l.raiseTo(command.LevelBundles)
 	if one, _ := SettingValue(l.m.View().Settings(), "max_bundle_bytes"); one != 2<<30 {
 		t.Errorf("max_bundle_bytes is %d by default", one)
 	}
 	l.refused(command.UnknownSetting, set(command.Setting{Name: "max_priority", Value: 1}))
-	latest(l)
+	l.raiseTo(featureLevel)
 	for _, name := range SettingNames() {
 		value, ok := SettingValue(l.m.View().Settings(), name)
 		if !ok {

@@ -101,7 +101,7 @@ func FuzzApply(f *testing.F) {
 	fuzzApply(f, busyBox(f))
 }
 
-// FuzzApplyWithStops is FuzzApply at the highest feature level, with claims and kept devices.
+// FuzzApplyWithStops is FuzzApply with claims and kept devices.
 func FuzzApplyWithStops(f *testing.F) {
 	fuzzApply(f, withStops(busyBox(f)))
 }
@@ -137,7 +137,7 @@ func fuzzApply(f *testing.F, l *log) {
 	add(&command.SheetPut{Host: "box", Instance: "i1", Sheets: []model.SheetText{{Name: "gpu0", Body: "text"}, {Body: "host"}}})
 	add(&command.DeviceFault{Device: "free:g", Instance: "f1", Detail: "smoke"}, &command.DeviceRetire{Device: "free:g"}, &command.DeviceRetire{Host: "box"})
 	add(&command.HostDrain{Host: "box", Reason: "new fans", DeadlineMS: new(int64)}, &command.HostDrain{Host: "box", Off: true})
-	add(member("c1", 1), raise(1, "c1"), &command.MemberRemove{ID: "c1"}, &command.Sweep{})
+	add(member("c1", featureLevel), raise(featureLevel, "c1"), &command.MemberRemove{ID: "c1"}, &command.Sweep{})
 	add(&command.Checkpoint{Index: 2, Voters: 1, Reports: reports("c1=a")}, aging(7))
 	add(&command.EpochBegin{Node: "c1", MedianMS: 1 << 40, WallMS: 1 << 41, Webhooks: true})
 	f.Fuzz(func(t *testing.T, data []byte, later int64) {

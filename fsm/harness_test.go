@@ -57,6 +57,7 @@ type logged struct {
 
 const startOfTime = int64(1_790_000_000_000) // Unix ms
 
+// newLog returns a log without entries. Most tests want began.
 func newLog(tb testing.TB) *log {
 	l := &log{tb: tb, m: New(Options{PanicOnInvariant: true}), stamp: startOfTime * nsPerMS, check: true}
 	if _, measures := tb.(*testing.B); !measures {
@@ -65,11 +66,46 @@ func newLog(tb testing.TB) *log {
 	return l
 }
 
-// began returns a log with its first epoch.
-func began(tb testing.TB) *log {
+// began returns the log of a new cluster at the highest feature level.
+func began(tb testing.TB) *log { return beganAt(tb, featureLevel) }
+
+// beganAt is began for tests of old rules and upgrades, which name their feature level.
+func beganAt(tb testing.TB, level uint32) *log {
 	l := newLog(tb)
-	l.lead()
+	l.begin(level)
 	return l
+}
+
+// begin does what the first leader of a cluster does: it begins its epoch and raises the feature
+// level.
+func (l *log) begin(level uint32) {
+	l.tb.Helper()
+	l.lead()
+	if level > firstLevel {
+		l.raiseTo(level)
+	}
+}
+
+// raiseTo upgrades the controllers and raises the feature level, in one entry.
+func (l *log) raiseTo(level uint32) {
+	l.tb.Helper()
+	for _, r := range l.many(upgradeTo(l.m.View(), level)...) {
+		if r.Code != command.OK {
+			l.tb.Fatalf("raise the feature level to %d: %s: %s", level, r.Code, r.Message)
+		}
+	}
+}
+
+// upgradeTo returns the commands that upgrade every recorded controller and then raise the feature
+// level. If no controller is on record, they record c1.
+func upgradeTo(v *View, level uint32) (bodies []any) {
+	for _, m := range v.Members() {
+		bodies = append(bodies, &command.MemberPut{ID: m.ID, Incarnation: m.Incarnation, Supports: level, Build: m.Build})
+	}
+	if len(bodies) == 0 {
+		bodies = append(bodies, member("c1", level))
+	}
+	return append(bodies, raise(level))
 }
 
 // lead begins the epoch of the next term.

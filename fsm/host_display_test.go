@@ -9,7 +9,7 @@ import (
 
 // workstation returns a log with a display card beside two large ones.
 func workstation(t *testing.T) *log {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "4096M", "49140M", "49140M")
 	return l
 }
@@ -62,8 +62,7 @@ func TestADisplayCardIsOrdinaryWhenTheLargeCardsAreGone(t *testing.T) {
 }
 
 func TestDisplayCardsBeginWithTheirLevelAndStopNoJob(t *testing.T) {
-	l := began(t)
-	l.raiseTo(levelWeakCards - 1)
+	l := beganAt(t, levelWeakCards-1)
 	l.addCards("a", "4096M", "49140M")
 	l.wantOn(l.queued(gpus(1, 0, 0)), "a:g1")
 	running := l.wantOn(l.queued(gpus(1, 0, 0)), "a:g0")
@@ -78,8 +77,7 @@ func TestDisplayCardsBeginWithTheirLevelAndStopNoJob(t *testing.T) {
 }
 
 func TestAJobLosesItsClaimOnACardThatBecomesADisplayCard(t *testing.T) {
-	l := began(t)
-	l.raiseTo(levelWeakCards - 1)
+	l := beganAt(t, levelWeakCards-1)
 	l.addCards("a", "4096M", "49140M")
 	l.queued(pinned("a:g1"))
 	l.occupy("a:g0")
@@ -92,9 +90,8 @@ func TestAJobLosesItsClaimOnACardThatBecomesADisplayCard(t *testing.T) {
 }
 
 func TestSmallAndOldCardsComeLast(t *testing.T) {
-	for level, first := range map[uint32]string{levelWeakCards - 1: "a:g0", levelWeakCards: "a:g2"} {
-		l := began(t)
-		l.raiseTo(level)
+	for level, first := range map[uint32]string{levelWeakCards - 1: "a:g0", featureLevel: "a:g2"} {
+		l := beganAt(t, level)
 		r := register("a", "i1",
 			spec("g0", 0, "vram", "8188M", "compute_cap", "8.9"), spec("g1", 0, "vram", "11264M", "compute_cap", "7.0"),
 			spec("g2", 0, "vram", "15360M", "compute_cap", "7.5"), spec("g3", 0, "vram", "24G", "gfx", "gfx1100"),
@@ -110,7 +107,7 @@ func TestSmallAndOldCardsComeLast(t *testing.T) {
 }
 
 func TestASetOfMixedCardsComesBeforeEqualSmallOnes(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "8188M", "8188M")
 	l.addCards("b", "24G", "48G")
 	l.wantOn(l.queued(gpus(2, 0, 0)), "b:g0,b:g1")

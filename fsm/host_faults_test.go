@@ -9,7 +9,7 @@ import (
 )
 
 func TestAFaultWithoutACheckIsKeptWhenTheListIsFull(t *testing.T) {
-	l := latest(sets(t))
+	l := sets(t)
 	l.ok(&command.DeviceFault{Device: "a:g0", Detail: strings.Repeat("x", maxNote), Check: model.CheckLeftovers})
 	l.ok(&command.DeviceFault{Device: "a:g0", Detail: "XID 79"})
 	l.ok(&command.Recover{
@@ -19,7 +19,7 @@ func TestAFaultWithoutACheckIsKeptWhenTheListIsFull(t *testing.T) {
 }
 
 func TestARepeatedFaultChangesNothingUntilItIsCleared(t *testing.T) {
-	l := latest(sets(t))
+	l := sets(t)
 	b := &command.DeviceFault{Device: "a:g0", Detail: strings.Repeat("x", 2*maxNote), Check: model.CheckDriver}
 	for _, step := range []struct {
 		body    any
@@ -43,7 +43,7 @@ func TestACheckAloneAnswersNoOtherReason(t *testing.T) {
 		"a lost job first":  {[]any{register("a", "i2", spec("g0", 0)), fault}, false},
 		"a lost job second": {[]any{fault, register("a", "i2", spec("g0", 0))}, false},
 	} {
-		l := latest(sets(t))
+		l := sets(t)
 		j := l.running(l.queued(pinned("a:g0")))
 		for _, step := range tt.steps {
 			l.ok(step)
@@ -71,7 +71,7 @@ func TestACheckAloneAnswersNoOtherReason(t *testing.T) {
 }
 
 func TestAJobThatWaitsForACheckNeedsNoAdministrator(t *testing.T) {
-	l := latest(sets(t))
+	l := sets(t)
 	l.ok(&command.DeviceFault{Device: "a:g0", Detail: "no fabric", Check: model.CheckDriver})
 	d := l.m.View().waitDevice(candidate{device: l.device("a:g0")}, 0)
 	if text := outMessage(&d); !strings.Contains(text, "no fabric") || strings.Contains(text, "administrator") {

@@ -9,7 +9,7 @@ import (
 
 // A registration keeps an assigned job inside a hold, so only its outcome shows that its process may still run.
 func TestALostRecordOfAnAssignedJobQuarantinesItsDevice(t *testing.T) {
-	l := latest(box(t))
+	l := box(t)
 	hold := l.running(l.queued(holdOf("box:gpu0", 600)))
 	j := l.ok(submit(inside(hold))).Jobs[0]
 	b := register("box", "i2", spec("gpu0", 3600), spec("gpu1", 0))

@@ -28,11 +28,9 @@ func TestADeviceReturnsWithItsJobUnlessItsHostRequiresManualClears(t *testing.T)
 			level           uint32
 			manual, returns bool
 			webhooks        int
-		}{{3, false, true, 1}, {3, true, false, 0}, {2, false, true, 0}, {2, true, true, 0}} {
+		}{{featureLevel, false, true, 1}, {featureLevel, true, false, 0}, {2, false, true, 0}, {2, true, true, 0}} {
 			t.Run(fmt.Sprintf("%s, level %d, manual %v", name, c.level, c.manual), func(t *testing.T) {
-				l := began(t)
-				l.ok(&command.MemberPut{ID: "c1", Incarnation: "a", Supports: c.level})
-				l.ok(&command.FeatureRaise{Level: c.level, Members: []string{"c1"}})
+				l := beganAt(t, c.level)
 				b := register("box", "i1", spec("gpu0", 0))
 				b.RequireManualClear = c.manual
 				l.ok(b)

@@ -8,12 +8,10 @@ import (
 	"rcd/model"
 )
 
-// atNewest returns a log at the highest feature level, with a host that has two devices.
+// atNewest returns a log with a host that has two devices.
 func atNewest(t *testing.T) *log {
 	t.Helper()
 	l := began(t)
-	l.ok(&command.MemberPut{ID: "c1", Incarnation: "a", Supports: featureLevel})
-	l.ok(&command.FeatureRaise{Level: featureLevel, Members: []string{"c1"}})
 	l.ok(register("box", "i1", spec("gpu0", 0), spec("gpu1", 0)))
 	return l
 }
@@ -158,8 +156,7 @@ func TestAQueuedJobWithoutAGPUCausesNoPause(t *testing.T) {
 }
 
 func TestOwnErrorsPauseADeviceBelowTheirLevel(t *testing.T) {
-	l := began(t)
-	l.raiseTo(levelOwnErrors - 1)
+	l := beganAt(t, levelOwnErrors-1)
 	l.ok(register("box", "i1", spec("gpu0", 0), spec("gpu1", 0)))
 	l.failOnGPU0("ann", "ann", "ann")
 	l.raiseTo(levelOwnErrors)

@@ -17,7 +17,7 @@ func TestTheDrainOfAShutdownEndsWithTheNextAgent(t *testing.T) {
 		"after an operator":  {[]any{operator, shutdown}, true},
 		"before an operator": {[]any{shutdown, operator, shutdown}, true},
 	} {
-		l := latest(sets(t))
+		l := sets(t)
 		for _, drain := range tt.drains {
 			l.ok(drain)
 		}
@@ -32,7 +32,7 @@ func TestTheDrainOfAShutdownEndsWithTheNextAgent(t *testing.T) {
 }
 
 func TestARankThatFailsBecauseAnotherHostGoesDownIsRetried(t *testing.T) {
-	l := latest(fourHosts(t))
+	l := fourHosts(t)
 	first, second := onTwoHosts(l)
 	l.ok(&command.HostDrain{Host: second.Host, Shutdown: true})
 	l.ok(exited(first, "i1", 1))
@@ -45,7 +45,7 @@ func TestARankThatFailsBecauseAnotherHostGoesDownIsRetried(t *testing.T) {
 }
 
 func shutdownHosts(t *testing.T) *log {
-	l := latest(began(t))
+	l := began(t)
 	l.bundleHost("a", model.ProtocolServed)
 	l.bundleHost("b", model.ProtocolServed)
 	return l

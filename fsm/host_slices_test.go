@@ -9,7 +9,7 @@ import (
 )
 
 func TestSeveralGPUsAreWholeGPUs(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	slice := func(name string) model.DeviceSpec { return spec(name, 0, "mig", "on", "vram", "10G") }
 	l.ok(register("a", "i1", slice("g0-mig0"), slice("g0-mig1"), spec("g1", 0, "vram", "80G"), spec("g2", 0, "vram", "80G")))
 	if r := l.refused(command.NoMatchingDevice, submit(gpus(3, 0, 60))); !strings.Contains(r.Message, "mig=on") {
@@ -27,7 +27,7 @@ func TestSeveralGPUsAreWholeGPUs(t *testing.T) {
 }
 
 func TestSplittingAGPUDoesNotRepairIt(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.ok(register("a", "i1", spec("gpu1", 0), spec("gpu10", 0), spec("gpu2", 0)))
 	l.ok(&command.DeviceFault{Device: "a:gpu1", Detail: "XID 48"})
 	l.ok(&command.DeviceFault{Device: "a:gpu2", Detail: "MIG was turned on", Check: model.CheckDriver})

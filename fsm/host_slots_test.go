@@ -11,12 +11,10 @@ import (
 	"rcd/model"
 )
 
-// slotStream returns a random stream at the level of slots. change adjusts each of its commands.
+// slotStream returns a random stream at a level that has slots. change adjusts each of its commands.
 func slotStream(t *testing.T, seed uint64, change func(s *stream, body any)) *stream {
-	l := began(t)
-	l.ok(&command.MemberPut{ID: "c9", Supports: command.LevelSlots})
-	l.ok(&command.FeatureRaise{Level: command.LevelSlots})
-	s := newStream(seeded{rand.New(rand.NewPCG(seed, 5))}, l, 3)
+	const steps = 3000
+	s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, 5))}, 3, command.LevelSlots, steps)
 	s.adjust = func(body any) { change(s, body) }
 	return s
 }
@@ -121,7 +119,7 @@ func TestSlotsWithoutJobsChangeNothingElse(t *testing.T) {
 }
 
 func TestRetiringTheLastDeviceOfASilentHostRemovesItsSlots(t *testing.T) {
-	l := slotStream(t, 1, nil).l
+	l := began(t)
 	b := register("box", "i1", spec("gpu0", 0))
 	declareSlots(l.m.View(), b, 2)
 	l.ok(b)

@@ -24,7 +24,7 @@ func TestADeviceReturnsWhenTheProcessesOfItsJobAreGone(t *testing.T) {
 		"memory on the GPU":    {faults: []model.Fault{slow, {Detail: "900 MiB", Check: model.CheckLeftovers}}, proof: gone},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := latest(box(t))
+			l := box(t)
 			j := l.queued(pinned("box:gpu1"))
 			end := exited(j, "i1", 0)
 			end.Faults = c.faults

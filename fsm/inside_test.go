@@ -131,29 +131,11 @@ func TestAHoldThatIsEndingAcceptsNoJobs(t *testing.T) {
 	}
 }
 
-// wide makes a running hold of one device a hold of both devices of the host.
-func (l *log) wide(h *model.Job) *model.Job {
-	l.tb.Helper()
-	v := l.m.work
-	devices := []string{"box:gpu0", "box:gpu1"}
-	row, lease, d := *h, *v.leases.get(h.Lease), *v.devices.get("box:gpu1")
-	row.Devices, lease.Devices = devices, devices
-	d.State, d.Lease, d.HighestLease = model.DeviceBusy, lease.Number, lease.Number
-	now, old := v.jobs.put(row)
-	v.indexJob(old, now)
-	v.leases.put(lease)
-	device, _ := v.devices.put(d)
-	l.m.sched.SetDeviceState(device)
-	v.seal(&l.m.hash)
-	l.ok(&command.Sweep{})
-	return l.job(h.Number)
-}
-
 // TestAJobInsideAHoldGetsTheDevicesThatItNames: by default it gets all. A fault that it leaves
 // concerns only its own devices.
 func TestAJobInsideAHoldGetsTheDevicesThatItNames(t *testing.T) {
 	l := atInside(t)
-	h := l.wide(l.running(l.queued(holdOf("box:gpu0", 600))))
+	h := l.running(l.queued(holdOf("box:gpu0,box:gpu1", 600)))
 	all, one, both := inside(h), inside(h), inside(h)
 	one.Pinned, both.Pinned = "box:gpu1", "box:gpu1,box:gpu0"
 	in := l.ok(submit(all, one, both)).Jobs

@@ -16,7 +16,7 @@ func stoppedBy(j *model.Job, origin model.Origin) *command.JobFinish {
 
 func TestAJobThatItsHostStopsIsRetried(t *testing.T) {
 	for origin, attempt := range map[model.Origin]uint32{model.OriginHost: 1, model.OriginDevice: 1, model.OriginAgent: 0, model.OriginUser: 0} {
-		l := latest(sets(t))
+		l := sets(t)
 		j := l.running(l.queued(retried(gpus(1, 0, 60), 1)))
 		l.ok(stoppedBy(j, origin))
 		if j = l.job(j.Number); j.Attempt != attempt || j.State == model.JobSucceeded {
@@ -26,7 +26,7 @@ func TestAJobThatItsHostStopsIsRetried(t *testing.T) {
 }
 
 func TestAJobThatItsUserKillsDuringAShutdownIsNotRetried(t *testing.T) {
-	l := latest(sets(t))
+	l := sets(t)
 	j := l.running(l.queued(retried(gpus(1, 0, 60), 1)))
 	l.ok(&command.JobKill{Job: j.Number, Admin: true, By: "root"})
 	l.ok(stoppedBy(j, model.OriginHost))
@@ -34,7 +34,7 @@ func TestAJobThatItsUserKillsDuringAShutdownIsNotRetried(t *testing.T) {
 }
 
 func TestAllRanksReturnWhenOneHostStopsItsJob(t *testing.T) {
-	l := latest(fourHosts(t))
+	l := fourHosts(t)
 	first, second := onTwoHosts(l)
 	l.ok(stoppedBy(second, model.OriginHost))
 	l.ok(stoppedBy(first, model.OriginUser))
@@ -47,7 +47,7 @@ func TestAllRanksReturnWhenOneHostStopsItsJob(t *testing.T) {
 
 func TestAnErrorOfTheHostMakesNoDeviceSuspect(t *testing.T) {
 	for origin, suspect := range map[model.Origin]bool{model.OriginHost: false, model.OriginJob: true} {
-		l := latest(sets(t))
+		l := sets(t)
 		for range suspectAfter {
 			b := exited(l.running(l.queued(pinned("a:g0"))), "i1", 1)
 			b.Origin = origin
@@ -60,7 +60,7 @@ func TestAnErrorOfTheHostMakesNoDeviceSuspect(t *testing.T) {
 }
 
 func TestAJobKeepsWhatItHasUsed(t *testing.T) {
-	l := latest(sets(t))
+	l := sets(t)
 	j := l.running(l.queued(pinned("a:g0")))
 	b := exited(j, "i1", 0)
 	b.Used = &model.Resources{GPUSamples: 2, GPUPercentSum: 151, PeakGPUBytes: 3 << 30, PeakHostBytes: 1 << 30}
@@ -75,7 +75,7 @@ func TestAJobKeepsWhatItHasUsed(t *testing.T) {
 }
 
 func TestARetriedJobKeepsTheEndsOfItsLastAttempts(t *testing.T) {
-	l := latest(sets(t))
+	l := sets(t)
 	j := l.queued(retried(gpus(1, 0, 60), model.MaxAttempts+1))
 	for range model.MaxAttempts + 1 {
 		l.ok(stoppedBy(l.running(l.job(j.Number)), model.OriginDevice))

@@ -10,7 +10,6 @@ import (
 
 func TestAJobKeepsOnlyBoundedConditions(t *testing.T) {
 	l := sets(t)
-	l.raiseTo(command.LevelResults)
 	for name, c := range map[string]struct {
 		reported []model.GPUConditions
 		kept     int

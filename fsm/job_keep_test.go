@@ -141,10 +141,8 @@ func TestCorrectionsOfAProgramMakeNoDeviceSuspect(t *testing.T) {
 }
 
 func TestAUserHasAtMostTwoKeptHolds(t *testing.T) {
-	for level, kept := range map[uint32]bool{command.LevelRequeue: true, command.LevelResults: false} {
-		l := began(t)
-		l.ok(&command.MemberPut{ID: "c1", Incarnation: "x", Supports: featureLevel})
-		l.ok(&command.FeatureRaise{Level: level})
+	for level, kept := range map[uint32]bool{command.LevelRequeue: true, featureLevel: false} {
+		l := beganAt(t, level)
 		for _, host := range []string{"a", "b", "c", "d", "e"} {
 			l.ceilingHost(host, 0)
 		}

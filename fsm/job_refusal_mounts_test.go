@@ -94,9 +94,7 @@ func TestAJobDoesNotTryAWholeFleetWhileItsFileServerIsDown(t *testing.T) {
 }
 
 func TestNoJobWaitsForAFileServerBelowItsLevel(t *testing.T) {
-	l := began(t)
-	l.ok(&command.MemberPut{ID: "c1", Incarnation: "x", Supports: featureLevel})
-	l.ok(&command.FeatureRaise{Level: levelFileServers - 1})
+	l := beganAt(t, levelFileServers-1)
 	l.bundleHost("a", model.ProtocolResults)
 	j := l.queued(synced())
 	l.hangs(j)

@@ -413,7 +413,7 @@ func TestAnArrayKeepsAHostOnWhichAMemberHasStarted(t *testing.T) {
 		t.Errorf("%d members have failed after a start, want all that were left", n)
 	}
 
-	l = latest(began(t))
+	l = began(t)
 	l.addGPUs("a", 2)
 	l.addGPUs("b", 1)
 	l.ok(members(10))
@@ -447,7 +447,7 @@ func TestAClaimEndsWhenItsHostLosesAnAbility(t *testing.T) {
 }
 
 func TestAHostThatAJobDoesNotGetIsNotReservedForIt(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	for _, host := range []string{"a", "b"} {
 		l.addGPUs(host, 2)
 	}

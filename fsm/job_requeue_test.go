@@ -12,7 +12,7 @@ import (
 
 // requeueHosts returns a new cluster whose hosts have one GPU each, and can stop jobs.
 func requeueHosts(t *testing.T, hosts ...string) *log {
-	l := latest(began(t))
+	l := began(t)
 	for _, host := range hosts {
 		l.bundleHost(host, model.ProtocolRequeue)
 	}
@@ -78,7 +78,7 @@ func TestARequeuedJobGoesBehindThoseThatWait(t *testing.T) {
 }
 
 func TestTheQueueKeepsItsOrderWithoutAgingWhenTheLevelRises(t *testing.T) {
-	l := began(t)
+	l := beganAt(t, command.LevelRequeue-1)
 	l.bundleHost("a", model.ProtocolRequeue)
 	l.ok(&command.ConfigSet{Settings: []command.Setting{{Name: "aging_ms", Value: 0}}})
 	for _, priority := range []int8{0, 0, 1, 0} {
@@ -87,7 +87,9 @@ func TestTheQueueKeepsItsOrderWithoutAgingWhenTheLevelRises(t *testing.T) {
 		s.Priority = priority
 		l.queued(s)
 	}
-	for _, l := range []*log{l.elsewhere(l.backup(), true), latest(l)} {
+	replacement := l.elsewhere(l.backup(), true)
+	l.raiseTo(featureLevel)
+	for _, l := range []*log{replacement, l} {
 		if got := l.order(); !slices.Equal(got, []uint64{3, 2, 4}) {
 			t.Errorf("the queue is %v", got)
 		}

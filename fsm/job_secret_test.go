@@ -25,7 +25,7 @@ func (l *log) addSecretHost(host string, protocol uint32) *log {
 }
 
 func secretLog(tb testing.TB) *log {
-	return latest(began(tb)).addSecretHost("a", model.ProtocolSecrets)
+	return began(tb).addSecretHost("a", model.ProtocolSecrets)
 }
 
 // wantSecret checks whether a snapshot contains the value.
@@ -88,7 +88,7 @@ func TestTheSecretOfAnArrayLeavesWithItsLastMember(t *testing.T) {
 }
 
 func TestAJobWithASecretWaitsForAHostThatMasks(t *testing.T) {
-	l := latest(began(t)).addSecretHost("old", model.ProtocolSecrets-1)
+	l := began(t).addSecretHost("old", model.ProtocolSecrets-1)
 	if r := l.refused(command.NoMatchingDevice, submit(withSecret(pinned("old:g0")))); !strings.Contains(r.Message, "mask secrets") {
 		t.Errorf("a job for its device: %s", r.Message)
 	}

@@ -15,7 +15,7 @@ func withSetup(s model.JobSpec) model.JobSpec {
 
 // setupLog returns a log with a host that builds environments, and its GPUs box:gpu0 and box:gpu1.
 func setupLog(t *testing.T) *log {
-	l := latest(began(t))
+	l := began(t)
 	r := register("box", "i1", spec("gpu0", 0, "vram", "80G", "pool", "a"), spec("gpu1", 0, "vram", "80G", "pool", "a"))
 	r.Protocol = model.ProtocolSetup
 	l.ok(r)
@@ -29,7 +29,7 @@ func setupFails(j *model.Job) *command.JobFinish {
 }
 
 func TestAJobWithASetupWaitsForAHostThatBuilds(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.bundleHost("old", model.ProtocolSetup-1)
 	// With BundleUnsupported, rc would try to copy the files instead.
 	l.refused(command.NoMatchingDevice, submit(withSetup(pinned("old:gpu0"))))

@@ -11,7 +11,7 @@ import (
 
 // tokenHosts returns a cluster of two hosts with two GPUs each.
 func tokenHosts(t *testing.T) *log {
-	l := latest(began(t))
+	l := began(t)
 	for _, host := range []string{"a", "b"} {
 		r := register(host, "i1", spec("g0", 0, "vram", "80G"), spec("g1", 0, "vram", "80G"))
 		r.Protocol = model.ProtocolRequeue

@@ -16,7 +16,7 @@ func withVolume(s model.JobSpec, path string, hosts ...string) model.JobSpec {
 }
 
 // volumeLog returns a log with the hosts a, b and c, which have one GPU each.
-func volumeLog(t *testing.T) *log { return withVolumeHosts(latest(began(t))) }
+func volumeLog(t *testing.T) *log { return withVolumeHosts(began(t)) }
 
 func withVolumeHosts(l *log) *log {
 	for _, host := range []string{"a", "b", "c"} {
@@ -83,9 +83,7 @@ func TestAMultiNodeJobIsToldToShareOrOmitItsVolumes(t *testing.T) {
 	message := volumeLog(t).refused(command.NoMatchingDevice, submit(s)).Message
 	wantWords(t, message, "with --volume out=,", "rc volume add out --on HOST,HOST --dir DIR")
 
-	old := began(t)
-	old.ok(member("c1", featureLevel))
-	old.ok(raise(levelMultiNodeAdvice-1, "c1"))
+	old := beganAt(t, levelMultiNodeAdvice-1)
 	message = withVolumeHosts(old).refused(command.NoMatchingDevice, submit(s)).Message
 	if want := "the job's volumes restrict it to b, but its requirements need other hosts; request less, or move the volumes with rc volume move"; message != want {
 		t.Errorf("an older log replays as %q, want %q", message, want)
@@ -93,7 +91,7 @@ func TestAMultiNodeJobIsToldToShareOrOmitItsVolumes(t *testing.T) {
 }
 
 func TestAJobWithAVolumeWaitsForAHostThatCanMountIt(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.bundleHost("old", model.ProtocolVolumes-1)
 	l.refused(command.NoMatchingDevice, submit(withVolume(pinned("old:gpu0"), "out")))
 	l.wantJob(l.queued(withVolume(selecting("vram"), "out")).Number, model.JobQueued)

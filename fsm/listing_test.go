@@ -40,10 +40,11 @@ func TestJobsAgreesWithAScan(t *testing.T) {
 // returns the number of pages.
 func listEverything(t *testing.T, seed uint64, found map[model.JobState]int) (pages int) {
 	t.Helper()
-	l := newLog(t)
+	const entries = 1500
+	s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, 3))}, 3, firstLevel, entries)
+	l := s.l
 	l.check = false
-	s := newStream(seeded{rand.New(rand.NewPCG(seed, 3))}, l, 3)
-	for range 1500 {
+	for range entries {
 		s.step()
 	}
 	v := l.m.View()

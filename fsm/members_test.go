@@ -31,7 +31,7 @@ func knowing(l *log, level uint32) *Machine {
 }
 
 func TestControllersReportTheirFeatureLevel(t *testing.T) {
-	l := began(t)
+	l := beganAt(t, firstLevel)
 	long := strings.Repeat("x", maxMemberText+1)
 	for _, body := range []*command.MemberPut{
 		{Supports: 1}, {ID: "c1"}, {ID: long, Supports: 1},
@@ -76,7 +76,7 @@ func TestControllersReportTheirFeatureLevel(t *testing.T) {
 }
 
 func TestARaiseNeedsEveryMember(t *testing.T) {
-	l := began(t)
+	l := beganAt(t, firstLevel)
 	l.m = knowing(l, 9)
 	l.refused(command.FeatureRefused, raise(2)) // no controller has reported its level
 	l.ok(member("c1", 3))
@@ -181,7 +181,7 @@ func TestAnUnknownLevelHaltsEvenInABrokenEntry(t *testing.T) {
 }
 
 func TestMemberChangesRecordEachControllerAndThenRaiseTheLevel(t *testing.T) {
-	l := began(t)
+	l := beganAt(t, firstLevel)
 	members := []command.MemberPut{*member("c1", 2), {ID: "c2"}, *member("c3", 3)} // c2 has not reported yet
 	changes := func() string {
 		var out []string

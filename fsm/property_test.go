@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -53,22 +54,22 @@ func TestLawsHoldAtEveryIndex(t *testing.T) {
 	if testing.Short() {
 		total = min(total, 2*streamEntries)
 	}
-	seed := seedOf(t)
-	for ; total > 0; total -= streamEntries {
-		entries := min(total, streamEntries)
+	first := seedOf(t)
+	for n := 0; n*streamEntries < total; n++ {
+		seed, entries := first+uint64(n), min(total-n*streamEntries, streamEntries)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			lawsHold(t, seed, entries)
 		})
-		seed++
 	}
 }
 
 func lawsHold(t *testing.T, seed uint64, entries int) {
 	t.Logf("run this stream again with: go test ./fsm -run TestLawsHold -fsm.seed=%d -fsm.entries=%d", seed, entries)
-	l := newLog(t)
-	s := newStream(seeded{rand.New(rand.NewPCG(seed, 1))}, l, 8)
-	digests := make([]Digest, 0, entries)
+	s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, 1))}, 8, firstLevel, entries)
+	l := s.l
+	t.Logf("the stream begins at feature level %d", l.m.View().FeatureLevel())
+	digests := digestsOf(t, l.entries)
 	for range entries {
 		l.check = len(digests)%1000 == 999 // the cost of a full check grows with the state
 		s.step()
@@ -83,6 +84,53 @@ func lawsHold(t *testing.T, seed uint64, entries int) {
 	replayElsewhere(t, l.entries, digests)
 	if entries == streamEntries {
 		l.load.judge(t)
+	}
+}
+
+// digestsOf returns the digest after each entry of a log.
+func digestsOf(t *testing.T, entries []logged) (digests []Digest) {
+	t.Helper()
+	m := New(Options{PanicOnInvariant: true})
+	for _, e := range entries {
+		if _, _, err := m.Apply(e.index, e.term, e.data); err != nil {
+			t.Fatal(err)
+		}
+		digests = append(digests, m.Digest())
+	}
+	return digests
+}
+
+// TestLawsHoldAcrossUpgrades upgrades a busy cluster from each feature level to the next one, and
+// then to the highest. A second machine restores a snapshot from before each upgrade, as a
+// restarted controller does, and must decide the same.
+func TestLawsHoldAcrossUpgrades(t *testing.T) {
+	const steps = 80
+	seed := seedOf(t)
+	for first := uint32(firstLevel); first < featureLevel; first++ {
+		t.Run(fmt.Sprint("level=", first), func(t *testing.T) {
+			l := beganAt(t, first)
+			s := newStream(seeded{rand.New(rand.NewPCG(seed, uint64(first)))}, l, 3)
+			for range steps {
+				s.step()
+			}
+			for _, level := range slices.Compact([]uint32{first + 1, featureLevel}) {
+				other := restored(t, l.m)
+				l.entries = nil
+				l.lead()
+				l.raiseTo(level)
+				for range steps {
+					s.step()
+				}
+				for _, e := range l.entries {
+					if _, _, err := other.Apply(e.index, e.term, e.data); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if other.Digest() != l.m.Digest() {
+					t.Fatalf("level %d: the digest is %s, and %s after a snapshot", level, l.m.Digest(), other.Digest())
+				}
+			}
+		})
 	}
 }
 
@@ -139,11 +187,11 @@ func restored(t testing.TB, m *Machine) *Machine {
 // TestShortStreams does the same with rapid, which minimizes failures.
 func TestShortStreams(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		l := newLog(t)
-		s := newStream(drawn{rt}, l, 3)
-		for range rapid.IntRange(1, 40).Draw(rt, "entries") {
+		entries := rapid.IntRange(1, 40).Draw(rt, "entries")
+		s := drawStream(t, drawn{rt}, 3, firstLevel, entries)
+		for range entries {
 			s.step()
 		}
-		restored(t, l.m)
+		restored(t, s.l.m)
 	})
 }

@@ -177,8 +177,10 @@ func TestNoChildStartsBeforeItsParents(t *testing.T) {
 	seed := seedOf(t)
 	placed, cancelled := 0, 0
 	for round := range uint64(8) {
-		l := atNewest(t)
-		s := newStream(seeded{rand.New(rand.NewPCG(seed, round))}, l, 3)
+		const entries = 1000
+		s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, round))}, 3, command.LevelAfter, entries)
+		l := s.l
+		l.ok(register("box", "i1", spec("gpu0", 0), spec("gpu1", 0)))
 		rows := map[uint64]*model.Job{}
 		// summary returns whether all jobs of a parent have ended, and have succeeded.
 		summary := func(d model.Dependency) (ended, succeeded bool) {
@@ -190,7 +192,7 @@ func TestNoChildStartsBeforeItsParents(t *testing.T) {
 			return ended, succeeded
 		}
 		unknown := map[uint64]bool{} // ended and pruned by one entry
-		for i := range 1000 {
+		for i := range entries {
 			l.check = i%100 == 99
 			s.step()
 			v := l.m.View()

@@ -29,8 +29,7 @@ func (l *log) fill(id, process string) {
 }
 
 func TestOnlyANewClusterBeginsWithTheRulesForCards(t *testing.T) {
-	l := began(t)
-	l.raiseTo(4)
+	l := beganAt(t, 4)
 	l.raiseTo(featureLevel)
 	l.addCards("a", "80G")
 	l.addCards("b", "24G")
@@ -41,14 +40,13 @@ func TestOnlyANewClusterBeginsWithTheRulesForCards(t *testing.T) {
 	l.ok(configured("skip_full_gpus", 1))
 	l.finish(j)
 	l.wantJob(waiting.Number, model.JobQueued)
-	if s := latest(began(t)).m.View().Settings(); !s.SkipFullGPUs || !s.SmallestFirst || s.PrivateOutput {
+	if s := began(t).m.View().Settings(); !s.SkipFullGPUs || !s.SmallestFirst || s.PrivateOutput {
 		t.Errorf("a new cluster has %+v", s)
 	}
 }
 
 func TestAJobGetsTheSmallestCardThatFits(t *testing.T) {
-	l := began(t)
-	l.raiseTo(levelWeakCards - 1)
+	l := beganAt(t, levelWeakCards-1)
 	l.addCards("a", "81559M")
 	l.addCards("b", "4096M", "40960M", "23028M", "7982M")
 	l.addCards("c", "16G")
@@ -59,7 +57,7 @@ func TestAJobGetsTheSmallestCardThatFits(t *testing.T) {
 }
 
 func TestASetPrefersEqualCards(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "24G", "80G", "80G")
 	l.addCards("b", "16G", "24G")
 	l.wantOn(l.queued(gpus(2, 0, 0)), "a:g1,a:g2")
@@ -68,14 +66,14 @@ func TestASetPrefersEqualCards(t *testing.T) {
 }
 
 func TestAJobTakesAFreeLargeCardInsteadOfPreemptingOnASmallOne(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "80G", "24G")
 	l.occupy("a:g1")
 	l.wantOn(l.queued(gpus(1, 0, 0)), "a:g0")
 }
 
 func TestJobsWaitForAFullGPUUnlessTheyNameIt(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "80G", "80G")
 	l.fill("a:g0", "python (pid 7)")
 	large := l.queued(gpus(2, 0, 0))
@@ -95,7 +93,7 @@ func TestJobsWaitForAFullGPUUnlessTheyNameIt(t *testing.T) {
 }
 
 func TestTakeoversAndRestartsKeepAFullGPU(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "80G")
 	j := l.running(l.queued(keeping()))
 	l.fill("a:g0", "python")
@@ -110,7 +108,7 @@ func TestTakeoversAndRestartsKeepAFullGPU(t *testing.T) {
 
 func TestAJobForOtherHardwareReservesIfItsStartIsKnown(t *testing.T) {
 	for limitS, reserves := range map[int64]bool{3600: true, 0: false} {
-		l := latest(began(t))
+		l := began(t)
 		l.addCards("a", "80G", "80G")
 		l.addCards("b", "24G", "24G")
 		on := func(memory string, n uint32, limitS int64) model.JobSpec {

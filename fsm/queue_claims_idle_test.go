@@ -32,7 +32,7 @@ func TestNoJobIsPreemptedBesideIdleDevices(t *testing.T) {
 		"several hosts": {gpus(2, 2, 0), "b:g0,b:g1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := latest(began(t))
+			l := began(t)
 			l.addCards("a", "80G", "80G")
 			l.addCards("b", "80G", "80G", "80G")
 			l.addCards("c", "80G", "80G", "80G")
@@ -56,7 +56,7 @@ func TestAJobPreemptsRatherThanTakeADeviceThatComesLast(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := latest(began(t))
+			l := began(t)
 			l.addCards("a", "80G")
 			spoil(l)
 			l.occupy("a:g0")
@@ -66,7 +66,7 @@ func TestAJobPreemptsRatherThanTakeADeviceThatComesLast(t *testing.T) {
 }
 
 func TestADeviceThatComesLastIsAsGoodAsAnotherOne(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "4G")
 	l.addCards("b", "4G", "4G")
 	background := l.occupy("a:g0")
@@ -76,7 +76,7 @@ func TestADeviceThatComesLastIsAsGoodAsAnotherOne(t *testing.T) {
 
 func TestAClaimantTakesADeviceThatBecomesFreeLater(t *testing.T) {
 	for _, protectedMS := range []int64{0, hourMS} {
-		l := latest(began(t))
+		l := began(t)
 		l.ok(configured("preempt_after_ms", protectedMS))
 		l.addCards("a", "24G")
 		l.addCards("b", "80G")
@@ -96,7 +96,7 @@ func TestAClaimantTakesADeviceThatBecomesFreeLater(t *testing.T) {
 }
 
 func TestQueuedBackgroundWorkGetsIdleDevicesBeforeAClaimant(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "24G")
 	l.addCards("b", "80G")
 	l.occupy("a:g0")
@@ -106,7 +106,7 @@ func TestQueuedBackgroundWorkGetsIdleDevicesBeforeAClaimant(t *testing.T) {
 }
 
 func TestAClaimantLeavesReservedDevicesAlone(t *testing.T) {
-	l := latest(began(t))
+	l := began(t)
 	l.addCards("a", "80G")
 	l.addCards("b", "80G", "80G")
 	l.occupy("a:g0")
@@ -116,21 +116,19 @@ func TestAClaimantLeavesReservedDevicesAlone(t *testing.T) {
 }
 
 func TestBelowItsLevelAJobPreemptsBesideIdleDevices(t *testing.T) {
-	l := began(t)
-	l.ok(member("c1", featureLevel))
-	l.ok(raise(levelTakeIdle-1, "c1"))
+	l := beganAt(t, levelTakeIdle-1)
 	l.addCards("a", "80G")
 	l.addCards("b", "80G", "80G")
 	background := l.occupy("a:g0")
 	j := l.queued(gpus(1, 0, 0))
 	l.wantClaim(j, "a:g0")
-	l.ok(raise(levelTakeIdle, "c1"))
+	l.raiseTo(levelTakeIdle)
 	l.wantOn(j, "b:g0")
 	l.wantUndisturbed(background...)
 }
 
 func TestOnlyANewClusterHasNoProtectedMinutes(t *testing.T) {
-	fresh := latest(began(t))
+	fresh := began(t)
 	fresh.addCards("a", "80G")
 	victim := fresh.occupy("a:g0")[0]
 	fresh.queued(gpus(1, 0, 0))
@@ -138,10 +136,8 @@ func TestOnlyANewClusterHasNoProtectedMinutes(t *testing.T) {
 		t.Errorf("a new cluster protects a job for %d ms", fresh.m.View().Settings().PreemptAfter())
 	}
 
-	upgraded := began(t)
-	upgraded.ok(member("c1", featureLevel))
-	upgraded.ok(raise(levelUnprotected-1, "c1"))
-	upgraded.ok(raise(levelUnprotected, "c1"))
+	upgraded := beganAt(t, levelUnprotected-1)
+	upgraded.raiseTo(levelUnprotected)
 	if got := upgraded.m.View().Settings().PreemptAfter(); got != 10*minuteMS {
 		t.Errorf("an upgraded cluster protects a job for %d ms, want 10 minutes", got)
 	}

@@ -15,7 +15,7 @@ func atMost(devices int64) *command.QuotaSet {
 
 // withLimit returns a cluster with hosts of four GPUs, and a hard limit for every user.
 func withLimit(t *testing.T, devices int64, hosts ...string) *log {
-	l := latest(began(t))
+	l := began(t)
 	for _, host := range hosts {
 		r := withGPUs(host, 4)
 		r.Protocol = model.ProtocolServices

@@ -11,7 +11,7 @@ import (
 
 // preemptHosts returns a new cluster whose hosts have two GPUs each and can stop jobs, after 10 minutes.
 func preemptHosts(tb testing.TB, hosts ...string) *log {
-	l := latest(began(tb))
+	l := began(tb)
 	l.ok(configured("preempt_after_ms", 10*minuteMS))
 	l.advanceMS(secondMS)
 	for _, host := range hosts {

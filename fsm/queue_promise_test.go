@@ -223,9 +223,7 @@ func TestAPromiseDoesNotMoveToASetWhoseBackgroundWorkStopsTooLate(t *testing.T) 
 func TestOrdinaryJobsChooseAsIfThereWereNoBackgroundWork(t *testing.T) {
 	// h0 is fuller than h1, and its other GPU has a preemptible job. At a later level, no job waits beside h1.
 	prepare := func() *log {
-		l := began(t)
-		l.ok(member("c1", featureLevel))
-		l.ok(raise(levelTakeIdle-1, "c1"))
+		l := beganAt(t, levelTakeIdle-1)
 		for _, host := range []string{"h0", "h1"} {
 			r := withGPUs(host, 2)
 			r.Protocol = model.ProtocolRequeue

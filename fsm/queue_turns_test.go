@@ -10,17 +10,9 @@ import (
 	"rcd/model"
 )
 
-// raiseTo raises the feature level of a cluster with one controller.
-func (l *log) raiseTo(level uint32) {
-	l.tb.Helper()
-	l.ok(&command.MemberPut{ID: "c1", Incarnation: "a", Supports: featureLevel})
-	l.ok(&command.FeatureRaise{Level: level, Members: []string{"c1"}})
-}
-
 // withTurns returns a new cluster, whose host "box" has this many GPUs.
 func withTurns(t *testing.T, devices int) *log {
 	l := began(t)
-	l.raiseTo(featureLevel)
 	l.addGPUs("box", devices)
 	return l
 }
@@ -43,7 +35,7 @@ func TestOnlyANewClusterBeginsWithFairTurns(t *testing.T) {
 		l.raiseTo(2)
 		l.raiseTo(featureLevel)
 	}
-	old := began(t)
+	old := beganAt(t, firstLevel)
 	upgraded(old)
 	for name, c := range map[string]struct {
 		history func(*log)
@@ -55,13 +47,13 @@ func TestOnlyANewClusterBeginsWithFairTurns(t *testing.T) {
 		"restored from off": {func(l *log) { l.raiseTo(featureLevel); l.restore(old.backup(), command.BackupRestore{Lost: "old"}) }, false},
 		"restored from on":  {func(l *log) { upgraded(l); l.restore(withTurns(t, 1).backup(), command.BackupRestore{Lost: "old"}) }, true},
 	} {
-		l := began(t)
+		l := beganAt(t, firstLevel)
 		c.history(l)
 		if l.m.View().Settings().FairTurns != c.want {
 			t.Errorf("%s: fair_turns is not %v", name, c.want)
 		}
 	}
-	began(t).refused(command.UnknownSetting, configured("fair_turns", 1))
+	beganAt(t, levelTurns-1).refused(command.UnknownSetting, configured("fair_turns", 1))
 }
 
 func TestARestoreWithoutTheQueueDeletesItsTurns(t *testing.T) {
@@ -70,7 +62,6 @@ func TestARestoreWithoutTheQueueDeletesItsTurns(t *testing.T) {
 	large := l.queued(ofUser("bob", gpus(2, 1, 60)))
 	for _, queue := range []bool{true, false} {
 		next := began(t)
-		next.raiseTo(featureLevel)
 		next.restore(l.backup(), command.BackupRestore{Lost: "old", Queue: queue})
 		_, ann := next.m.View().Standing("ann")
 		if _, bob := next.m.View().Standing("bob"); !ann || bob != queue || (next.job(large.Number) != nil) != queue {
@@ -209,11 +200,11 @@ func TestOnlyNewDevicesAreATurn(t *testing.T) {
 // TestLawsHoldWithTurns is TestLawsHoldAtEveryIndex with more users and quotas, while fair_turns goes on and
 // off. A second machine often restores a snapshot, and must decide the same.
 func TestLawsHoldWithTurns(t *testing.T) {
-	l := began(t)
-	l.raiseTo(featureLevel)
-	s := newStream(seeded{rand.New(rand.NewPCG(seedOf(t), 6))}, l, 3)
+	const entries = 2500
+	s := drawStream(t, seeded{rand.New(rand.NewPCG(seedOf(t), 6))}, 3, levelTurns, entries)
+	l := s.l
 	other, kept, gated := restored(t, l.m), 0, 0
-	for i := range 2500 {
+	for i := range entries {
 		l.check, l.entries = i%10 == 0, nil
 		user := pick(s, "ann", "bob", "cid")
 		switch s.c.upTo(40) {

@@ -179,7 +179,7 @@ func TestAFullRequestTableRefusesSubmitsOnly(t *testing.T) {
 				t.Errorf("%s again: %q (%s), repeat %t; want %q", c.name, r.Code, r.Message, r.Repeat, c.again)
 			}
 		}
-		if n := l.m.View().Counts().Requests; n > 1+reservedRequests {
+		if n := l.m.View().Counts().Requests; n > len(jobs)+reservedRequests {
 			t.Errorf("%d rows", n)
 		}
 		if r := send("0", submit(pinned("box:gpu1"))); !r.Repeat || r.Jobs[0].Number != jobs[0] {
@@ -309,7 +309,15 @@ func TestARequestNeverReplacesItsOtherID(t *testing.T) {
 
 // TestABoundThatWasLoweredIsReachedByPruning: no other command deletes that many rows.
 func TestABoundThatWasLoweredIsReachedByPruning(t *testing.T) {
-	l := box(t)
+	// The table is full of other commands, so the submitter still has a share of it.
+	t.Run("highest level", func(t *testing.T) { lowerRequestBound(t, featureLevel, command.OK) })
+	t.Run("without shares", func(t *testing.T) { lowerRequestBound(t, levelFair-1, command.QueueFull) })
+}
+
+// lowerRequestBound lowers max_requests far below the size of the table. Until the table is pruned,
+// a submit has the result beforePruning.
+func lowerRequestBound(t *testing.T, level uint32, beforePruning command.Code) {
+	l := boxAt(t, level)
 	l.check = false
 	for i := range maxPruneRows/200 + 1 {
 		raw := make([][]byte, 200)
@@ -326,14 +334,15 @@ func TestABoundThatWasLoweredIsReachedByPruning(t *testing.T) {
 	if n := l.m.View().Counts().Requests; n < maxPruneRows {
 		t.Fatalf("%d requests are left", n)
 	}
-	if r := l.apply(encode(t, keyed("more", "b", true), submit(pinned("box:gpu1"))))[0]; r.Code != command.QueueFull {
+	if r := l.apply(encode(t, keyed("more", "b", true), submit(pinned("box:gpu1"))))[0]; r.Code != beforePruning {
 		t.Errorf("code %q", r.Code)
 	}
 	l.ok(&command.JobPrune{Limit: maxPruneRows})
-	if r := l.apply(encode(t, keyed("more", "b", true), submit(pinned("box:gpu1"))))[0]; r.Code != command.OK {
+	l.advanceMS(hourMS)
+	if r := l.apply(encode(t, keyed("last", "b", true), submit(pinned("box:gpu1"))))[0]; r.Code != command.OK {
 		t.Errorf("code %q", r.Code)
 	}
-	if n := l.m.View().Counts().Requests; n > 2 { // "set" is recent
+	if n := l.m.View().Counts().Requests; n > 2 {
 		t.Errorf("%d requests are left", n)
 	}
 }

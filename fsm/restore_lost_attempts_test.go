@@ -16,7 +16,7 @@ func restoredAttempt(t *testing.T) (next *log, j *model.Job, later uint64) {
 }
 
 func restoredAttemptOf(t *testing.T, s model.JobSpec) (next *log, j *model.Job, later uint64) {
-	l := latest(began(t))
+	l := began(t)
 	l.ok(reporting("box", 0))
 	j = l.running(l.queued(s))
 	l.ok(reporting("far", 0))

@@ -43,8 +43,7 @@ func (l *log) elsewhere(backup []byte, queue bool) *log {
 	l.tb.Helper()
 	next := newLog(l.tb)
 	next.stamp = l.stamp + hourMS*nsPerMS
-	next.lead()
-	latest(next)
+	next.begin(featureLevel)
 	next.ok(&command.TokenCreate{Hash: secretHash("new"), Name: "root", Role: model.RoleAdmin, TTLMS: hourMS})
 	if r := next.restore(backup, command.BackupRestore{Lost: "old", Queue: queue}); r.Code != command.OK {
 		l.tb.Fatalf("%s: %s", r.Code, r.Message)
@@ -256,9 +255,9 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 func TestNoNumberIsIssuedTwiceAfterARestore(t *testing.T) {
 	const rounds, entries = 20, 200
 	random := rand.New(rand.NewPCG(seedOf(t), 2))
-	l := newLog(t)
+	s := drawStream(t, seeded{random}, 4, firstLevel, entries)
+	l := s.l
 	l.check = false // the cost of a check grows with the state
-	s := newStream(seeded{random}, l, 4)
 	var backups [][]byte
 	var issued model.Token // Number is the highest number of a token
 	var jobs, leases uint64

@@ -152,8 +152,7 @@ func TestOtherJobsAreRetriedWhenTheirHostIsWrittenOff(t *testing.T) {
 		l.wantRetryAfter(l.trained(l.queued(training()), hourMS), 5*minuteMS)
 	})
 	t.Run("level 5", func(t *testing.T) {
-		l := began(t)
-		l.many(member("c1", featureLevel), raise(command.LevelServed, "c1"))
+		l := beganAt(t, command.LevelServed)
 		l.bundleHost("a", model.ProtocolServed)
 		l.wantRetryAfter(l.trained(l.queued(training()), hourMS), 5*minuteMS)
 	})

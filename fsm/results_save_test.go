@@ -63,9 +63,8 @@ func TestTheSavedVersionOfAFinishedJobHasItsRest(t *testing.T) {
 }
 
 func TestASaveWantsNoRestThatIsEmptyOrBelowItsLevel(t *testing.T) {
-	for level, restFiles := range map[uint32]int64{command.LevelServed: 1, command.LevelSavedRest: 0} {
-		l := began(t)
-		l.many(member("c1", level), raise(level, "c1"))
+	for level, restFiles := range map[uint32]int64{command.LevelServed: 1, featureLevel: 0} {
+		l := beganAt(t, level)
 		l.bundleHost("a", model.ProtocolServed)
 		j := l.run(l.queued(withOut(synced())))
 		l.refused(command.UploadNotWanted, restOfSave(stored(j, "2"), l.savePaths(j, "1", restFiles)))

@@ -31,7 +31,7 @@ func unfetched(j *model.Job, instance string, part model.LayerPart, cause model.
 
 // hostsThatServe returns a cluster whose hosts have one GPU each, and serve results.
 func hostsThatServe(t *testing.T, hosts ...string) *log {
-	l := latest(began(t))
+	l := began(t)
 	for _, host := range hosts {
 		l.bundleHost(host, model.ProtocolServed)
 	}
@@ -340,12 +340,11 @@ func TestTheLastSaveOutlivesLaterVersions(t *testing.T) {
 }
 
 func TestAJobFromLevelFourIsBoundAlsoOnAHostThatServes(t *testing.T) {
-	l := began(t)
-	l.many(member("c1", featureLevel), raise(command.LevelResults, "c1"))
+	l := beganAt(t, command.LevelResults)
 	l.bundleHost("a", model.ProtocolServed)
 	j := l.queued(withOut(synced()))
 	l.bundleHost("b", model.ProtocolServed)
-	l.ok(raise(command.LevelServed, "c1"))
+	l.raiseTo(command.LevelServed)
 	j = l.run(j)
 	l.displace(j)
 	l.ok(tooLarge(j))

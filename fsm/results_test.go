@@ -12,7 +12,7 @@ import (
 
 // workHosts returns a cluster whose hosts have one GPU each, and store results.
 func workHosts(t *testing.T, hosts ...string) *log {
-	l := latest(began(t))
+	l := began(t)
 	for _, host := range hosts {
 		l.bundleHost(host, model.ProtocolResults)
 	}
@@ -237,14 +237,12 @@ func TestOlderHostsGiveNotesAndNoBinding(t *testing.T) {
 }
 
 func TestAJobFromBeforeTheUpgradeKeepsItsResults(t *testing.T) {
-	l := began(t)
-	l.ok(member("c1", featureLevel))
-	l.ok(raise(command.LevelRequeue, "c1"))
+	l := beganAt(t, command.LevelRequeue)
 	l.bundleHost("a", model.ProtocolResults)
 	l.bundleHost("b", model.ProtocolResults)
 	j := l.queued(synced())
 	l.ok(started(j, "i1"))
-	l.ok(raise(command.LevelResults, "c1"))
+	l.raiseTo(command.LevelResults)
 	l.displace(j)
 	l.wantBound(j, "a", "until")
 }

@@ -136,8 +136,9 @@ func TestAnExtensionRespectsEveryHostOfAJob(t *testing.T) {
 func TestARestoredControllerAcceptsTheSameJobs(t *testing.T) {
 	l := sets(t)
 	l.check = false // the checks run passes, too
-	for range 7 {
-		l.running(l.queued(forS(selecting("vram"), 3600)))
+	// The reservation includes the free device, because its host becomes free first.
+	for _, limitS := range []int64{7200, 7200, 7200, 7200, 3600, 3600, 3600} {
+		l.running(l.queued(forS(selecting("vram"), limitS)))
 	}
 	l.queued(gpus(4, 0, 3600))
 	l.ok(&command.ConfigSet{Settings: []command.Setting{{Name: "max_queued", Value: 1}}})
@@ -174,16 +175,9 @@ func TestListsOfDevicesCountAsSelectors(t *testing.T) {
 	l.refused(command.TooManySelectors, submit(pinned("a:g0,a:g3")))
 }
 
-// latest raises the feature level to that of this build.
-func latest(l *log) *log {
-	l.ok(member("c1", featureLevel))
-	l.ok(raise(featureLevel, "c1"))
-	return l
-}
-
 // TestAProgramThatMissesItsPartnerIsRetried: it ends with an error of its own when the other host dies.
 func TestAProgramThatMissesItsPartnerIsRetried(t *testing.T) {
-	l := latest(fourHosts(t))
+	l := fourHosts(t)
 	first, second := onTwoHosts(l)
 	l.advanceMS(minuteMS)
 	l.ok(silent(second.Host, "i1", minuteMS))
@@ -205,7 +199,7 @@ func TestOnlyAJobThatStartsAgainIsLostEarly(t *testing.T) {
 		"stdin":        func(s *model.JobSpec) { s.Stdio = model.StdioStdin },
 		"retry":        func(*model.JobSpec) {},
 	} {
-		l := latest(fourHosts(t))
+		l := fourHosts(t)
 		spec := retried(gpus(1, 0, 60), 1)
 		change(&spec)
 		j := l.running(l.queued(spec))
@@ -221,7 +215,7 @@ func TestOnlyAJobThatStartsAgainIsLostEarly(t *testing.T) {
 
 // TestNoJobWaitsForAHostThatHasSucceeded, to be retried with it.
 func TestNoJobWaitsForAHostThatHasSucceeded(t *testing.T) {
-	l := latest(fourHosts(t))
+	l := fourHosts(t)
 	first, second := onTwoHosts(l)
 	l.ok(&command.HostDrain{Host: second.Host, DeadlineMS: new(int64)})
 	l.ok(faulty(first))
@@ -246,7 +240,7 @@ func TestAJobThatMayHaveReadItsInputIsNotRetried(t *testing.T) {
 			l.ok(b)
 		},
 	} {
-		l := latest(fourHosts(t))
+		l := fourHosts(t)
 		spec := retried(gpus(1, 0, 60), 1)
 		spec.Stdio = model.StdioStdin
 		j := l.running(l.queued(spec))
@@ -259,7 +253,7 @@ func TestAJobThatMayHaveReadItsInputIsNotRetried(t *testing.T) {
 
 // TestAJobThatReturnsToTheQueueIsNotKilledLater because of a host that it has left.
 func TestAJobThatReturnsToTheQueueIsNotKilledLater(t *testing.T) {
-	l := latest(fourHosts(t))
+	l := fourHosts(t)
 	jobs := l.ok(submit(gpus(4, 2, 60))).Jobs
 	first, second := jobs[0], jobs[1]
 	l.ok(&command.HostDrain{Host: second.Host, DeadlineMS: new(int64)})

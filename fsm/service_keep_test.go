@@ -228,9 +228,7 @@ func TestAServiceThatWasReadyFailsOnlyAfterADay(t *testing.T) {
 }
 
 func TestNoReservationCountsOnAPermanentService(t *testing.T) {
-	l := began(t)
-	l.ok(member("c1", featureLevel))
-	l.ok(raise(command.LevelServices, "c1"))
+	l := beganAt(t, command.LevelServices)
 	l.serviceHost("box")
 	l.serviceHost("far")
 	j := l.serving(llm(pinned("box:gpu0")))
@@ -244,7 +242,7 @@ func TestNoReservationCountsOnAPermanentService(t *testing.T) {
 		}
 	}
 	wantReserved("box")
-	l.ok(raise(featureLevel, "c1"))
+	l.raiseTo(featureLevel)
 	wantReserved("far")
 	l.ok(exited(j, "i1", 1))
 	wantReserved("far")

@@ -56,7 +56,7 @@ func ofBob(s model.JobSpec) model.JobSpec {
 
 // twoGPUs returns a cluster with one host that runs services.
 func twoGPUs(t *testing.T) *log {
-	l := latest(began(t))
+	l := began(t)
 	r := register("box", "i1", spec("gpu0", 0, "vram", "80G"), spec("gpu1", 0, "vram", "80G"))
 	r.Protocol = model.ProtocolServices
 	l.ok(r)
@@ -321,7 +321,8 @@ func TestAfterARestoreOnlyServicesWithARunningJobContinue(t *testing.T) {
 }
 
 func TestTheRoleCallerNeedsItsFeatureLevel(t *testing.T) {
-	l, b := began(t), &command.TokenCreate{Hash: secretHash("s"), Name: "app", Role: model.RoleCaller}
+	l, b := beganAt(t, command.LevelServices-1), &command.TokenCreate{Hash: secretHash("s"), Name: "app", Role: model.RoleCaller}
 	l.refused(command.FeatureRefused, b)
-	latest(l).ok(b)
+	l.raiseTo(featureLevel)
+	l.ok(b)
 }

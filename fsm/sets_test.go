@@ -11,8 +11,10 @@ import (
 )
 
 // sets returns a cluster with two hosts of four GPUs each.
-func sets(t *testing.T) *log {
-	l := began(t)
+func sets(t *testing.T) *log { return setsAt(t, featureLevel) }
+
+func setsAt(t *testing.T, level uint32) *log {
+	l := beganAt(t, level)
 	for _, host := range []string{"a", "b"} {
 		r := register(host, "i1")
 		for _, name := range []string{"g0", "g1", "g2", "g3"} {
@@ -95,7 +97,7 @@ func TestAStreamOfSmallJobsDoesNotDelayALargeOne(t *testing.T) {
 // TestShortJobsFillASetWithoutAKnownEnd: a job without a limit must not leave the devices next to it idle.
 // Builds before level 2 do so.
 func TestShortJobsFillASetWithoutAKnownEnd(t *testing.T) {
-	l := sets(t)
+	l := setsAt(t, levelFill-1)
 	endless := l.running(l.queued(pinned("a:g0")))
 	l.running(l.queued(pinned("b:g0,b:g1,b:g2,b:g3")))
 	large := l.queued(gpus(4, 0, 0))
@@ -104,8 +106,7 @@ func TestShortJobsFillASetWithoutAKnownEnd(t *testing.T) {
 	if r := l.waiting(hour.Number).reason(t, WaitReserved); strings.Contains(r.Message, "with a time limit") {
 		t.Error(r.Message)
 	}
-	l.ok(member("c1", levelFill))
-	l.ok(raise(levelFill, "c1"))
+	l.raiseTo(featureLevel)
 	l.wantJob(hour.Number, model.JobAssigned)
 	l.wantJob(longer.Number, model.JobQueued)
 	if r := l.waiting(longer.Number).reason(t, WaitReserved); !strings.Contains(r.Message, "with a time limit of 1h or less") {
@@ -124,8 +125,6 @@ func TestShortJobsFillASetWithoutAKnownEnd(t *testing.T) {
 // TestAnExtensionSurvivesTheEndOfTheReservation in the same entry, which also deletes its job.
 func TestAnExtensionSurvivesTheEndOfTheReservation(t *testing.T) {
 	l := sets(t)
-	l.ok(member("c1", levelFill))
-	l.ok(raise(levelFill, "c1"))
 	l.ok(configured("max_finished", 0))
 	l.running(l.queued(pinned("a:g0")))
 	l.running(l.queued(pinned("b:g0,b:g1,b:g2,b:g3")))
@@ -144,8 +143,6 @@ func TestAnExtensionSurvivesTheEndOfTheReservation(t *testing.T) {
 // TestShortJobsDoNotMoveAReservation: otherwise nothing would limit the wait of the large job.
 func TestShortJobsDoNotMoveAReservation(t *testing.T) {
 	l := sets(t)
-	l.ok(member("c1", levelFill))
-	l.ok(raise(levelFill, "c1"))
 	var onA []*model.Job
 	for i := range 4 {
 		onA = append(onA, l.running(l.queued(pinned(fmt.Sprintf("a:g%d", i)))))
@@ -320,6 +317,10 @@ func TestAJobReturnsToTheQueueWhenItsHostFails(t *testing.T) {
 	l.ok(silent("b", "i1", 10*minuteMS))
 	l.advanceMS(10 * minuteMS)
 	l.ok(silent("b", "i1", 20*minuteMS))
+	l.wantJob(j.Number, model.JobRunning) // without a retry, it waits for its host like any other job
+	lostAfterMS := l.m.View().Settings().LostAfterMS
+	l.advanceMS(lostAfterMS)
+	l.ok(silent("b", "i1", 20*minuteMS+lostAfterMS))
 	if j = l.wantJob(j.Number, model.JobLost); !strings.Contains(j.EndReason, "no retries are left") {
 		t.Errorf("%+v", j)
 	}

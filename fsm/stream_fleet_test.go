@@ -172,17 +172,18 @@ func (s *stream) inside(spec *model.JobSpec) {
 	}
 }
 
-// member returns a random command about controllers. None supports level 3, because this build
-// would have to halt at it.
+// member returns a random command about controllers. It never raises the feature level, because
+// no controller supports more than the next one; step does that.
 func (s *stream) member() any {
+	level := s.l.m.View().FeatureLevel()
 	id := fmt.Sprint("c", s.c.upTo(4))
 	switch s.c.upTo(6) {
 	case 0:
 		return &command.MemberRemove{ID: id}
 	case 1, 2:
-		return &command.FeatureRaise{Level: pick[uint32](s, 0, 1, 3, 9)}
+		return &command.FeatureRaise{Level: pick(s, 0, level, level+2, level+8)}
 	}
-	return &command.MemberPut{ID: id, Incarnation: pick(s, "n1", "n2"), Supports: pick[uint32](s, 0, 1, 1, 2), Build: "b"}
+	return &command.MemberPut{ID: id, Incarnation: pick(s, "n1", "n2"), Supports: pick(s, level-1, level, level, level+1), Build: "b"}
 }
 
 func (s *stream) checkpoint() any {

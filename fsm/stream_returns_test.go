@@ -111,12 +111,12 @@ func (s *stream) addStop(b *command.JobFinish) {
 	}
 }
 
-// withStops raises the feature level, and adds a host with a victim, its claimant, and the hold of a failed job.
+// withStops adds a host with a victim, its claimant, and the hold of a failed job.
 func withStops(l *log) *log {
 	newest := func(name string) model.DeviceSpec {
 		return spec(name, 0, model.ProtocolLabel, fmt.Sprint(model.ProtocolRequeue))
 	}
-	latest(l).ok(register("stops", "i1", newest("a"), newest("b")))
+	l.ok(register("stops", "i1", newest("a"), newest("b")))
 	victim, failing := pinned("stops:a"), pinned("stops:b")
 	victim.Preemptible, failing.KeepS, failing.MaxRuntimeS = true, 1800, 7200
 	l.ok(started(l.queued(victim), "i1"))
@@ -134,13 +134,13 @@ func TestLawsHoldWithStopsAndKeptDevices(t *testing.T) {
 	const rounds, entries = 12, 250
 	seed, seen := seedOf(t), map[string]int{}
 	for round := range uint64(rounds) {
-		l := latest(began(t))
+		s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, 42+round))}, 3, command.LevelRequeue, entries)
+		l := s.l
 		l.ok(configured("preempt_after_ms", int64(round%3)*20_000))
 		l.ok(configured("fair_turns", int64(round%2)))
 		if round%4 == 3 {
 			l.ok(configured("max_priority", 0))
 		}
-		s := newStream(seeded{rand.New(rand.NewPCG(seed, 42+round))}, l, 3)
 		other, backup, earlier := restored(t, l.m), contents(t, l.m), l.m.View()
 		for i := range entries {
 			before := l.m.View()

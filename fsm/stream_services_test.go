@@ -76,9 +76,9 @@ func TestLawsHoldWithServices(t *testing.T) {
 	const rounds, entries = 8, 400
 	seed, seen := seedOf(t), map[string]int{}
 	for round := range uint64(rounds) {
-		l := latest(began(t))
+		s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, 57+round))}, 2, command.LevelServed, entries)
+		l := s.l
 		l.ok(configured("preempt_after_ms", 0))
-		s := newStream(seeded{rand.New(rand.NewPCG(seed, 57+round))}, l, 2)
 		s.adjust = s.addResults
 		for range 6 {
 			b := s.register()

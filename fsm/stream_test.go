@@ -29,10 +29,35 @@ type stream struct {
 	boots     map[string]int
 	requests  int
 	adjust    func(body any) // changes each command; may be nil
+
+	upgradeEvery int // the mean number of steps before the feature level rises; 0: never
 }
 
 func newStream(c chooser, l *log, hosts int) *stream {
 	return &stream{c: c, l: l, hosts: hosts, instances: map[string]int{}, boots: map[string]int{}}
+}
+
+// drawStream returns a stream in a new cluster whose feature level is lowest or higher. If that is
+// not the highest level, the stream raises it after a quarter of the steps, on average.
+func drawStream(tb testing.TB, c chooser, hosts int, lowest uint32, steps int) *stream {
+	s := newStream(c, beganAt(tb, drawLevel(c, lowest)), hosts)
+	s.upgradeEvery = max(steps/4, 1)
+	return s
+}
+
+// drawLevel returns the highest feature level three times in four, and otherwise a lower one that
+// is at least lowest.
+func drawLevel(c chooser, lowest uint32) uint32 {
+	if lowest == featureLevel || c.upTo(4) < 3 {
+		return featureLevel
+	}
+	return lowest + uint32(c.upTo(int(featureLevel-lowest)))
+}
+
+// canUpgrade reports whether the stream may raise the feature level in its next entry.
+func (s *stream) canUpgrade() bool {
+	v := s.l.m.View()
+	return s.upgradeEvery > 0 && v.FeatureLevel() < featureLevel && v.Term() == s.l.term
 }
 
 func (s *stream) one(of int) bool { return s.c.upTo(of) == 0 }
@@ -45,6 +70,9 @@ func (s *stream) step() {
 	case s.l.term == 0 || s.one(80) || (s.l.term != s.l.m.View().Term() && s.one(4)):
 		s.l.advanceMS(int64(s.c.upTo(2)) * pick(s, 0, 1, 5000, 3*hourMS, -hourMS))
 		s.l.lead()
+		return
+	case s.canUpgrade() && s.one(s.upgradeEvery):
+		s.l.raiseTo(drawLevel(s.c, s.l.m.View().FeatureLevel()+1))
 		return
 	case s.one(50):
 		s.l.term++ // the leader has not begun its epoch, so its commands are stale
@@ -339,8 +367,9 @@ func (s *stream) config() any {
 // TestTheStreamContainsEveryCommand: a stream that never reaches a rule does not test it. The seed
 // is fixed.
 func TestTheStreamContainsEveryCommand(t *testing.T) {
-	l := newLog(t)
+	l := began(t)
 	l.check = false
+	l.ok(configured("max_sheet_bytes", 50)) // below the longest sheet of the stream
 	s := newStream(seeded{rand.New(rand.NewPCG(3, 3))}, l, 8)
 	for range 8000 {
 		s.step()
@@ -368,12 +397,8 @@ func TestTheStreamContainsEveryCommand(t *testing.T) {
 			t.Errorf("%s occurred %d times", k, kinds[k])
 		}
 	}
-	never := map[command.EventKind]string{
-		command.EventInvariant: "no invariant is broken",
-		command.EventFeature:   "the load has no older controllers",
-	}
 	for e := command.EventEpoch; e <= command.EventHostUndrained; e++ {
-		if never[e] == "" && l.load.events[e] == 0 {
+		if e != command.EventInvariant && l.load.events[e] == 0 {
 			t.Errorf("event %d never happened", e)
 		}
 	}

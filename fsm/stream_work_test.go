@@ -156,9 +156,9 @@ func TestLawsHoldWithResults(t *testing.T) {
 	const rounds, entries = 36, 400
 	seed, seen := seedOf(t), map[string]int{}
 	for round := range uint64(rounds) {
-		l := latest(began(t))
+		s := drawStream(t, seeded{rand.New(rand.NewPCG(seed, 52+round))}, 3, command.LevelServed, entries)
+		l := s.l
 		l.ok(configured("preempt_after_ms", 0))
-		s := newStream(seeded{rand.New(rand.NewPCG(seed, 52+round))}, l, 3)
 		s.adjust, s.served = s.addResults, round >= 12
 		for range 6 {
 			b := s.register()

@@ -10,7 +10,6 @@ import (
 // withImageHost returns a cluster whose host "box" supports the options of images.
 func withImageHost(t *testing.T) *log {
 	l := began(t)
-	l.raiseTo(featureLevel)
 	l.bundleHost("box", 5)
 	return l
 }

@@ -8,8 +8,7 @@ import (
 )
 
 func TestACardMatchesTheSizeInItsNameFromLevel4(t *testing.T) {
-	l := began(t)
-	l.raiseTo(levelNominal - 1)
+	l := beganAt(t, levelNominal-1)
 	l.ok(register("a", "i1", spec("a100", 0, "vram", "81920M"), spec("h100", 0, "vram", "81559M")))
 	l.queued(selecting("vram>=80G"))
 	waiting := l.queued(selecting("vram>=80G"))

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"testing"
 
 	"rcd/fsm/command"
@@ -25,19 +26,18 @@ func TestWhichEndsMakeADeviceSuspect(t *testing.T) {
 	exit := func(l *log, j *model.Job) { l.ok(exited(j, "i1", 1)) }
 	for name, c := range map[string]struct {
 		end    func(*log, *model.Job)
+		level  uint32 // 0: the highest
 		inside bool
 		counts bool
 	}{
 		"failure":                    {end: exit, counts: true},
 		"start failed by the device": {end: startFailed(model.OriginDevice), counts: true},
-		"start failed by the host":   {end: startFailed(model.OriginHost), counts: true},
+		"start failed by the host":   {end: startFailed(model.OriginHost)},
+		"host errors at level 2":     {end: startFailed(model.OriginHost), level: levelBlame - 1, counts: true},
 		"start failed by the job":    {end: startFailed(model.OriginJob)},
 		"failure on a full disk": {end: func(l *log, j *model.Job) {
 			f := exited(j, "i1", 1)
 			f.DiskFull = true
-			if l.m.View().FeatureLevel() < featureLevel {
-				l.raiseTo(featureLevel)
-			}
 			l.ok(f)
 		}},
 		"failure inside a hold":                             {end: exit, inside: true},
@@ -51,7 +51,8 @@ func TestWhichEndsMakeADeviceSuspect(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := withHolds(t)
+			l := beganAt(t, cmp.Or(c.level, featureLevel))
+			l.ok(register("box", "i1", spec("gpu0", 0)))
 			s := pinned("box:gpu0")
 			if c.inside {
 				hold := l.queued(model.JobSpec{Kind: model.KindHold, Pinned: "box:gpu0", MaxRuntimeS: 60, Submitter: "ann"})

@@ -134,7 +134,7 @@ func TestTheTableOfUsageIsLimited(t *testing.T) {
 	run()
 	l.advanceMS(usageDays * dayMS)
 	run()
-	if n := l.m.View().usage.len(); n != 4 {
+	if n := l.m.View().usage.len(); n != 5 { // two for each job, and one for the capacity of the host
 		t.Errorf("%d rows after %d days, want those of both", n, usageDays)
 	}
 	l.advanceMS(dayMS)

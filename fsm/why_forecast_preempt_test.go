@@ -14,7 +14,7 @@ import (
 
 // yielding returns a new cluster whose hosts h0, h1, … have these numbers of GPUs, and can stop jobs, after 10 minutes.
 func yielding(t *testing.T, sizes ...int) *log {
-	l := latest(began(t))
+	l := began(t)
 	l.ok(configured("preempt_after_ms", 10*minuteMS))
 	for i, n := range sizes {
 		r := withGPUs(fmt.Sprint("h", i), n)
