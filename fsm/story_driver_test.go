@@ -37,7 +37,7 @@ func TestAStoryWithATypingErrorNamesFileAndLine(t *testing.T) {
 		"start j-1\n# in the way":                        "s.txt:12: a comment must be between empty lines",
 		"labels box seen gpu0 a=b":                       `s.txt:11: unknown label source "seen"`,
 		"set aging_ms 5":                                 `s.txt:11: "aging_ms" is not name=value`,
-		"knows 2":                                        "s.txt:11: knows must be the first step",
+		"level 2":                                        "s.txt:11: level must be the first step",
 		"checkpoint at 3 of 3 c1":                        `s.txt:11: "c1" is not node=digest`,
 		"finish j-1 exit 0 (origin moon)":                `s.txt:11: unknown origin "moon"`,
 		"register far gpu0 ceiling=1h (supervises j-77)": `s.txt:11: no such job "j-77" to supervise`,

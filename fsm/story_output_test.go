@@ -37,6 +37,9 @@ func newWebhooks(before, after *View) (out []string) {
 		if w.Array != 0 {
 			about = model.ArrayID(w.Array)
 		}
+		if w.Problem != nil {
+			about = strings.TrimSpace(w.Problem.Key())
+		}
 		if w.Rack != "" {
 			about = strings.TrimSpace(about + " (rack " + w.Rack + ")")
 		}

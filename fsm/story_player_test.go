@@ -11,7 +11,7 @@ import (
 // player runs a story against a machine. It takes the place of Raft, the combiner and the agents.
 type player struct {
 	m       *Machine
-	knows   uint32
+	level   uint32 // to which the first leader raises the cluster
 	index   uint64
 	term    uint64 // of Raft
 	stamp   int64  // Unix ns, clock of the leader
@@ -53,13 +53,13 @@ func (e *lineError) Error() string { return e.err.Error() }
 func (e *lineError) Unwrap() error { return e.err }
 
 func newPlayer() *player {
-	p := &player{stamp: startOfTime * nsPerMS, hosts: map[string]*storyHost{}}
+	p := &player{level: featureLevel, stamp: startOfTime * nsPerMS, hosts: map[string]*storyHost{}}
 	p.m = p.newMachine()
 	return p
 }
 
 func (p *player) newMachine() *Machine {
-	m := New(Options{PanicOnInvariant: true, Knows: p.knows})
+	m := New(Options{PanicOnInvariant: true})
 	m.afterEntry = assertSettled
 	return m
 }
@@ -142,6 +142,22 @@ func (p *player) propose(how manner, commands []stepCommand) (string, error) {
 		return "", err
 	}
 	return describeEntry(commands, results, events, before, p.m.View()), nil
+}
+
+// raiseNewCluster applies the entry with which the leader of a new cluster raises the feature
+// level. Stories do not show it, so that they stay the same when a release adds a level.
+func (p *player) raiseNewCluster() error {
+	var commands []stepCommand
+	for _, body := range upgradeTo(p.m.View(), p.level) {
+		commands = append(commands, stepCommand{body: body})
+	}
+	if _, _, err := p.apply(manner{believed: p.term}, commands); err != nil {
+		return err
+	}
+	if got := p.m.View().FeatureLevel(); got != p.level {
+		return fmt.Errorf("the cluster begins at feature level %d, want %d", got, p.level)
+	}
+	return nil
 }
 
 func (p *player) apply(how manner, commands []stepCommand) ([]command.Result, []command.Event, error) {

@@ -24,6 +24,10 @@ import (
 // Several command lines above one ---- form one entry. Lines that start with # between steps are
 // comments. story_verbs_test.go describes the verbs. To update the lines below the commands, run
 // `go test ./fsm -run TestStories -update`, and review the difference.
+//
+// A story plays in a new cluster at the highest feature level: its first leader raises the level
+// without output, which also turns on the default settings of new clusters. A story about an old
+// rule or an upgrade begins with a step such as "level 2".
 
 const storyFolder = "testdata/stories"
 

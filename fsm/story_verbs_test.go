@@ -50,7 +50,7 @@ var storyCommands map[string]func(*player, *words) (stepCommand, error)
 
 // storyActs are the verbs without a command.
 //
-//	knows 2             the build supports that feature level; must be first
+//	level 2             the cluster begins at that feature level instead of the highest; must be first
 //	lead c2 (clock 1h ahead)            the next term begins, led by c2
 //	elect               Raft elects a leader that has not begun its epoch
 //	pass 5m             time passes
@@ -74,21 +74,25 @@ func init() { // not in the declaration, because the verbs use the tables
 		"token": parseToken, "invite": parseInvite, "join": parseJoin, "revoke": parseRevoke,
 	}
 	storyActs = map[string]func(*player, *words) (string, error){
-		"knows": actKnows, "lead": actLead, "elect": actElect, "pass": actPass, "snapshot": actSnapshot,
+		"level": actLevel, "lead": actLead, "elect": actElect, "pass": actPass, "snapshot": actSnapshot,
 		"devices": actDevices, "jobs": actJobs, "queue": actQueue, "clock": actClock, "withheld": actWithheld,
 		"job": actJob, "returns": actReturns, "matching": actMatching, "history": actHistory, "sheet-of": actSheetOf,
 		"why": actWhy, "results": actResults,
 	}
 }
 
-func actKnows(p *player, w *words) (string, error) {
+func actLevel(p *player, w *words) (string, error) {
 	n, err := w.number()
-	if p.index != 0 {
-		return "", errors.New("knows must be the first step")
+	switch {
+	case err != nil:
+		return "", err
+	case p.index != 0:
+		return "", errors.New("level must be the first step")
+	case n < firstLevel || n > featureLevel:
+		return "", fmt.Errorf("no such feature level %d", n)
 	}
-	p.knows = uint32(n)
-	p.m = p.newMachine()
-	return section("build", []string{fmt.Sprintf("supports feature level %d", n)}), err
+	p.level = uint32(n)
+	return section("cluster", []string{fmt.Sprintf("begins at feature level %d", n)}), nil
 }
 
 // actLead begins the epoch of the next term. Options set the clock of its leader, and that it sends
@@ -109,7 +113,11 @@ func actLead(p *player, w *words) (string, error) {
 		p.term++
 		p.began = p.stamp
 	}
-	return p.propose(how, []stepCommand{{body: &command.EpochBegin{Node: node, MedianMS: p.stamp / nsPerMS, Webhooks: w.flag("sends webhooks")}}})
+	output, err := p.propose(how, []stepCommand{{body: &command.EpochBegin{Node: node, MedianMS: p.stamp / nsPerMS, Webhooks: w.flag("sends webhooks")}}})
+	if err == nil && p.m.View().FeatureLevel() < p.level {
+		err = p.raiseNewCluster()
+	}
+	return output, err
 }
 
 // otherClock parses "clock 1h ahead" or "clock 1h behind".
