@@ -137,7 +137,7 @@ func newControlOf(t *testing.T, token string) *control {
 	}
 	c.addr = inner.Addr().String()
 	l := mux.NewListener(inner, mux.Config{
-		Keyring: pki.NewKeyring("c1", authority(token), nil),
+		Keyring: pki.NewKeyring("c1", authority(token), nil), Version: "test",
 		Agent: func(_, sent string) error {
 			if sent != token {
 				return errors.New("unknown token")

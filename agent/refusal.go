@@ -11,6 +11,7 @@ import (
 
 	"rcd/internal/mux"
 	"rcd/internal/pki"
+	"rcd/internal/version"
 	"rcd/session"
 )
 
@@ -31,6 +32,8 @@ func (a *agent) logRefusal(addr string, err error) {
 	a.mu.Unlock()
 	switch {
 	case quiet:
+	case errors.Is(err, session.ErrOldController):
+		a.log.Error("this agent does not register with a controller that is too old; its jobs keep running; "+version.UpgradeStep, "controller", addr, "err", err)
 	case errors.Is(err, mux.ErrEarlierGeneration):
 		a.log.Warn("a controller has not applied the last restore or recovery yet; if this lasts for minutes, check it with rc raft status", "controller", addr, "err", err)
 	case errors.Is(err, pki.ErrNotMember):
@@ -47,8 +50,8 @@ func (a *agent) logRefusal(addr string, err error) {
 // dialFallback connects to a controller on this machine. Most hosts have none, so only the refusal by a
 // controller of this cluster is logged.
 func (a *agent) dialFallback(ctx context.Context, dialer *mux.Dialer, to session.Route, bulk bool) (net.Conn, error) {
-	conn, err := session.Dial(ctx, dialer, to, bulk)
-	refused := errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch)
+	conn, err := a.versions.dial(ctx, dialer, to, bulk)
+	refused := errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch) || errors.Is(err, session.ErrOldController)
 	if refused && !errors.Is(err, pki.ErrNotMember) {
 		a.logRefusal(to.String(), err)
 	}

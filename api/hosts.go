@@ -44,6 +44,9 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 		}
 	}
 	out.LastContactUnknown = !known
+	if a.Silent {
+		out.Refusal = v.info.Refusals[a.Host].Message
+	}
 	out.Cannot = wireInabilities(v.Inabilities(a.Host))
 	out.State = v.hostState(a, contact, len(out.Jobs))
 	if out.State == wire.HostDrained && len(out.Drain.Pending().Uploading) > 0 {

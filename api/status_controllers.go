@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -79,6 +80,9 @@ func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 		problem = stated(problem, name+" has probably lost its data directory", fmt.Sprintf(": another cluster responds at its address, %s. "+
 			"Stop %s so that no jobs go to that cluster, and check whether its data disk is mounted (see %s)", p.Address, p.ID, repairGuide))
 		removeWhen = "Only if the data is gone, after you have stopped " + p.ID
+	case p.TooOld:
+		problem.Command = "rc raft peers"
+		problem = stated(problem, name+"'s version is too old", ", so it is refused: "+tooOldText(p))
 	case p.Slow:
 		return stated(problem, name+" does not respond in time", ", probably because it is overloaded or suspended. "+
 			"Check the CPU load and memory of its machine (see "+overloadGuide+")")
@@ -91,6 +95,12 @@ func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 		problem.Alternatives = []wire.Alternative{{When: removeWhen, Command: "rc raft remove " + p.ID}}
 	}
 	return problem
+}
+
+// tooOldText gives the version of a controller that is refused, and the step. That controller may be
+// stopped, so the version is only the last one that it reported.
+func tooOldText(p wire.RaftPeer) string {
+	return fmt.Sprintf("%s last ran version %s; %s", p.ID, p.Build, version.UpgradeStep)
 }
 
 // controllerProblems returns an rc status problem for each halted or unreachable controller, and

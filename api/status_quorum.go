@@ -47,6 +47,9 @@ func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
 		}
 		return errNoLeader
 	}
+	if old, found := findPeer(peers, func(p wire.RaftPeer) bool { return p.Voter && p.TooOld }); found {
+		return refuse(wire.CodeNoLeader, "%s is waiting for a quorum to %s, and refuses controllers that are too old: %s", s.NodeID, action, tooOldText(old))
+	}
 	return refuse(wire.CodeNoLeader, "%s is waiting for a quorum to %s; start or reconnect the missing controllers: %s",
 		s.NodeID, action, strings.Join(missing, ", "))
 }

@@ -195,6 +195,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.ports, err = openPorts(config, deps, mux.Config{
 		Keyring: keyring, Agent: c.checkAgent, AgentRefused: c.agentRefused,
 		Self: identity.Self, ForAgents: c.identityForAgents, Check: identity.Check, Logger: log, Limiter: mux.NewLimiter(limits),
+		Version: config.Version,
 	})
 	if err != nil {
 		return nil, err

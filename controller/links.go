@@ -55,7 +55,7 @@ func addView(peers []wire.RaftPeer, from *wire.RaftPeer, view []wire.RaftPeer) {
 	for _, seen := range view {
 		at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.ID == seen.ID })
 		switch {
-		case at < 0 || !peers[at].Voter:
+		case at < 0 || !peers[at].Voter || peers[at].TooOld:
 		case !seen.Reachable:
 			from.Unreachable = append(from.Unreachable, seen.ID)
 			if seen.Slow {
@@ -101,7 +101,7 @@ func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Co
 			if m.ID == c.config.NodeID {
 				peer = c.Peer()
 			} else if slow, err := c.reach(ctx, m, request); err != nil {
-				peer = wire.RaftPeer{Rack: m.Rack, TieBreaker: m.TieBreaker, OtherCluster: errors.Is(err, mux.ErrOtherCluster), Slow: slow}
+				peer = wire.RaftPeer{Rack: m.Rack, TieBreaker: m.TieBreaker, OtherCluster: errors.Is(err, mux.ErrOtherCluster), TooOld: m.TooOld, Slow: slow && !m.TooOld}
 			}
 			peer.ID, peer.Voter, peer.Address, peer.Build = m.ID, m.Voter, m.Addr, cmp.Or(peer.Build, m.Build)
 			peer.Self = m.ID == c.config.NodeID

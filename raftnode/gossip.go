@@ -38,6 +38,7 @@ type report struct {
 	Build       string `json:"build,omitempty"`
 	Rack        string `json:"rack,omitempty"`
 	TieBreaker  bool   `json:"tie_breaker,omitempty"`
+	Protocol    int    `json:"protocol,omitempty"` // peerProtocol; versions up to 0.10.0 report none
 
 	received bool // by this process, not read from the file
 }
@@ -100,17 +101,23 @@ func (n *Node) keepReports(ctx context.Context) {
 // NotifyJoin implements memberlist.EventDelegate.
 func (r *reports) NotifyJoin(n *memberlist.Node) {
 	next := report{received: true}
-	if json.Unmarshal(n.Meta, &next) != nil || next.Address == "" {
+	if json.Unmarshal(n.Meta, &next) != nil {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.byID[n.Name]
+	if next.Address == "" && next.Incarnation == old.Incarnation {
+		next.Address, next.received = old.Address, old.received // its version may still have changed
+	}
+	if next.Address == "" {
+		return
+	}
 	r.byID[n.Name] = next
 	if old != next {
 		signal(r.changed)
 	}
-	if old.received = true; old != next {
+	if old.received = next.received; old != next {
 		signal(r.unsaved)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -52,7 +53,8 @@ const recordVersion = 1
 // becomes part of a cluster. After the directory was deleted, the node has a new incarnation, so it
 // cannot connect or vote under its old ID. Identity is safe for concurrent use.
 type Identity struct {
-	path string
+	path    string
+	reports atomic.Pointer[reports] // of the other controllers; nil until a node is open
 
 	mu  sync.Mutex // guards the next fields and the file
 	rec record
@@ -170,8 +172,8 @@ func (id *Identity) Self() mux.Identity {
 	}
 }
 
-// Check rejects a controller that is not a member of the cluster. Use it as the Check of mux.Config
-// and mux.Dialer; mux compares cluster and generation. Agents and probes are always accepted: agents
+// Check rejects a controller that is too old or not a member of the cluster. Use it as the Check of
+// mux.Config and mux.Dialer; mux compares cluster and generation. Agents and probes are always accepted: agents
 // are not members, and probes are sent before there are members.
 //
 // A node that was away or is catching up does not know controllers that have joined since, and one
@@ -180,6 +182,12 @@ func (id *Identity) Self() mux.Identity {
 func (id *Identity) Check(kind mux.Type, peer mux.Identity) error {
 	if !kind.Controllers() || kind == mux.Probe {
 		return nil
+	}
+	// Reports must arrive, because they show an upgrade. An administrator is a client.
+	if kind != mux.Members && kind != mux.Admin {
+		if err := id.checkVersion(peer); err != nil {
+			return err
+		}
 	}
 	err := id.member(peer)
 	id.mu.Lock()
@@ -300,8 +308,8 @@ func (l memberListener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// closeRemoved closes the connections of controllers that are no longer members.
-func (id *Identity) closeRemoved() {
+// closeRejected closes the accepted connections of controllers that Check now rejects.
+func (id *Identity) closeRejected() {
 	id.mu.Lock()
 	conns := slices.Collect(maps.Keys(id.conns))
 	id.mu.Unlock()

@@ -199,12 +199,14 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 	return err
 }
 
-// watchMembership closes the connections of removed controllers. If there is no leader for some
-// time, it also checks whether this node was removed, and then halts it.
+// watchMembership closes the connections of removed and outdated controllers. If there is no leader
+// for some time, it also checks whether this node was removed, and then halts it.
 func (n *Node) watchMembership(ctx context.Context) {
 	r := n.running()
+	var old map[string]bool
 	for clock.Tick(ctx, membershipInterval) == nil {
-		n.identity.closeRemoved()
+		n.identity.closeRejected()
+		old = n.dropOldMembers(old)
 		if r.raft.State() == raft.Leader || time.Since(r.raft.LastContact()) < removedAfter {
 			continue
 		}

@@ -24,6 +24,8 @@ type Member struct {
 	Rack  string // the same; also "" if it has none
 	// TieBreaker is Config.TieBreaker, as last reported.
 	TieBreaker bool
+	// TooOld is set if this node refuses the controller because of its Build.
+	TooOld bool
 }
 
 // State is the state of a node.
@@ -86,12 +88,12 @@ func (n *Node) Members() []Member {
 	var out []Member
 	for _, s := range r.servers() {
 		addr, _ := n.addressOf(string(s.ID)) // the configuration contains one
-		last, _ := n.reported(string(s.ID))
+		last, known := n.reported(string(s.ID))
 		if string(s.ID) == n.config.NodeID {
 			last.Rack = n.Rack()
 		}
 		out = append(out, Member{ID: string(s.ID), Addr: addr, Voter: s.Suffrage == raft.Voter, Build: last.Build, Rack: last.Rack,
-			TieBreaker: n.isTieBreaker(string(s.ID))})
+			TieBreaker: n.isTieBreaker(string(s.ID)), TooOld: known && last.tooOld()})
 	}
 	return out
 }

@@ -134,11 +134,13 @@ func Open(config Config, deps Deps) (*Node, error) {
 	n.disk.hasRoom = store.reserve.inUse
 	n.life.ctx, n.life.cancel = context.WithCancel(context.Background())
 	n.life.closed = make(chan struct{})
-	self := report{Incarnation: deps.Identity.Self().Incarnation, Address: config.Address, Build: config.Build, Rack: config.Rack, TieBreaker: config.TieBreaker}
+	self := report{Incarnation: deps.Identity.Self().Incarnation, Address: config.Address, Build: config.Build, Rack: config.Rack, TieBreaker: config.TieBreaker,
+		Protocol: peerProtocol}
 	if loopback(self.Address) && !loopback(deps.Streams.Channel(mux.Probe).Addr().String()) {
 		self.Address = "" // there was no network at the start, and the others keep the address that they know
 	}
 	n.reports = loadReports(config.Dir, self, logger)
+	n.identity.reports.Store(n.reports)
 	n.machine = &machine{
 		inner: deps.StateMachine, onApply: deps.OnApply, onHalt: n.halt,
 		logger: logger,

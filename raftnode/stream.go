@@ -85,7 +85,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 		c.Close()
 		return nil, err
 	}
-	return s.track(&raftConn{Conn: c, owner: s, lost: func() {}})
+	return s.track(&raftConn{Conn: c, owner: s, to: string(address), lost: func() {}})
 }
 
 // Addr implements net.Listener.
@@ -200,6 +200,7 @@ type raftConn struct {
 	net.Conn
 	owner  *streams
 	from   string // ID of the peer that has opened the connection, or "" if this node has
+	to     string // ID of the peer to which this node has opened the connection, or ""
 	lost   func()
 	closed atomic.Bool // by this node
 

@@ -14,6 +14,8 @@ import (
 
 	"rcd/internal/dial"
 	"rcd/internal/mux"
+	"rcd/internal/textfmt"
+	"rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -26,6 +28,8 @@ const (
 	// maxWorking limits the pending proposals of one session. The agent repeats what was not
 	// processed.
 	maxWorking = 64
+	// maxVersion limits the version of an agent in a message, in bytes.
+	maxVersion = 64
 )
 
 // errEpochEnded ends the sessions of a leader whose epoch has ended.
@@ -124,7 +128,8 @@ func (h *Hub) ServeControl(ctx context.Context, conn net.Conn, peerHost string) 
 	case !hostAllowed(peerHost, hello.Host):
 		return s.refuse(&Refusal{RefusedHost, fmt.Sprintf("the connection was authenticated for host %q, but the agent reports host %q; configure the same host name for both", peerHost, hello.Host)})
 	case hello.Protocol < wire.MinAgentProtocol:
-		return s.refuse(&Refusal{RefusedProtocol, fmt.Sprintf("the agent uses protocol version %d, but this controller requires at least %d; upgrade rcd on the host", hello.Protocol, wire.MinAgentProtocol)})
+		return s.refuse(&Refusal{RefusedProtocol, fmt.Sprintf("version %s (agent protocol %d) is too old; install %s or later on the host and restart the agent, which does not stop its jobs",
+			textfmt.ShellWord(hello.Version[:min(len(hello.Version), maxVersion)]), hello.Protocol, version.Previous)})
 	}
 	h.recordContact(s, nil)
 	return s.serve()

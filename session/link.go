@@ -53,6 +53,10 @@ const (
 	maxOrders = 4096
 )
 
+// ErrOldController is wrapped by an error of LinkConfig.Dial if the controller is too old for this agent.
+// The link then pauses as after a refusal.
+var ErrOldController = errors.New("the controller is too old")
+
 // Handler is the host of a Link. Methods may be called concurrently. Only Order and ServeStream may
 // block for long.
 type Handler interface {
@@ -213,7 +217,7 @@ func (l *Link) Run(ctx context.Context) {
 			}
 		case errors.Is(end.err, errNoLeader):
 			pause = max(backoffMin, l.spread.period()) // the session has already waited for a leader
-		case end.refused != nil:
+		case end.refused != nil, errors.Is(end.err, ErrOldController):
 			l.sleep(ctx, refusedPause)
 			continue
 		}

@@ -35,6 +35,8 @@ type Host struct {
 	UsedOutside []OutsideUse `json:"used_outside,omitempty"`
 	// Cannot lists what the host currently cannot do, such as run containers.
 	Cannot []Inability `json:"cannot,omitempty"`
+	// Refusal says why the controllers reject the agent of an unreachable host, and what to do.
+	Refusal string `json:"refusal,omitempty"`
 }
 
 // OutsideUse is the use of a GPU by a process outside rc.

@@ -120,7 +120,9 @@ type RaftPeer struct {
 	TieBreaker bool `json:"tie_breaker,omitempty"`
 	// OtherCluster: it is not reachable, and a controller of another cluster responds at its address.
 	OtherCluster bool `json:"other_cluster,omitempty"`
-	// Unreachable are the IDs of the voters that this member cannot reach now. Versions up to 0.6.0 report none.
+	// TooOld: it is not reachable, because the controller that responds refuses its Build.
+	TooOld bool `json:"too_old,omitempty"`
+	// Unreachable are the IDs of the voters that this member cannot reach now.
 	Unreachable []string `json:"unreachable,omitempty"`
 	// Through is the controller that has reached this member, if the one that responds cannot.
 	Through string `json:"through,omitempty"`

@@ -134,7 +134,7 @@ func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 			return &refusal{statusIdentityMismatch, err.Error()}
 		}
 	}
-	c.peer = v.identity
+	c.peer, c.version = v.identity, v.sentence
 	return nil
 }
 
@@ -186,6 +186,7 @@ type Conn struct {
 	raw      net.Conn // below TLS
 	peer     Identity
 	token    string
+	version  string
 }
 
 // Token returns the token with which an agent has connected.
@@ -193,6 +194,10 @@ func (c *Conn) Token() string { return c.token }
 
 // Peer returns the identity of the peer. It is empty for connections of type API.
 func (c *Conn) Peer() Identity { return c.peer }
+
+// PeerVersion returns the version of the listener, on a connection from Dial. Versions up to 0.10.0
+// report none.
+func (c *Conn) PeerVersion() string { return c.version }
 
 // ConnectionState makes net/http set Request.TLS.
 func (c *Conn) ConnectionState() tls.ConnectionState { return c.Conn.(*socket.TLS).ConnectionState() }

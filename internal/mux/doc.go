@@ -5,7 +5,7 @@
 // both sides exchange one frame, with a 2-byte big-endian length and at most 4 KiB:
 //
 //	dialer    version, identity, token
-//	listener  status, message, identity
+//	listener  status, message (after a success, the version of its program), identity
 //
 // A controller identifies itself with its certificate, an agent with the token. The listener also
 // checks cluster, generation and incarnation.

@@ -48,6 +48,8 @@ type Config struct {
 	// Check can reject an authenticated peer of the same cluster and generation, with a message for
 	// the operator; nil accepts all.
 	Check func(kind Type, peer Identity) error
+	// Version is what the dialers of accepted connections receive as Conn.PeerVersion.
+	Version string
 	// Logger logs rejections; nil logs nothing.
 	Logger *slog.Logger
 	// Limiter limits the connections; nil means one for this port with 256 handshakes in progress.
@@ -224,7 +226,7 @@ func (l *Listener) shake(c *Conn, paced *pacedConn) (*channel, error) {
 	}
 	c.peer, c.token = h.identity, h.token
 	c.raw.(*Limited).Reserved()
-	err = writeFrame(c, verdict{identity: l.self(kind)}.encode())
+	err = writeFrame(c, verdict{refusal{statusOK, l.config.Version}, l.self(kind)}.encode())
 	if err == nil {
 		err = c.SetDeadline(time.Time{})
 	}

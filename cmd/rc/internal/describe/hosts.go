@@ -26,6 +26,9 @@ func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
 func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.HostStorage) table.Listing[wire.Host] {
 	notes := func(h wire.Host, show func(string) string) string {
 		var notes []string
+		if h.Refusal != "" {
+			notes = append(notes, "agent rejected: "+h.Refusal)
+		}
 		if h.Drain != nil && h.Drain.Reason != "" {
 			notes = append(notes, show(h.Drain.Reason))
 		}

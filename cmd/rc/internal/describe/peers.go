@@ -82,6 +82,8 @@ func peerState(p wire.RaftPeer) string {
 		return wire.AlarmDisk
 	case p.Self, p.Reachable:
 		return "up"
+	case p.TooOld:
+		return "too_old"
 	case p.OtherCluster:
 		return "other_cluster"
 	}
