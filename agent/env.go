@@ -38,7 +38,7 @@ func (a *agent) environment(j *job, start wire.StartJob, env map[string]string) 
 	maps.Copy(env, a.shareEnvironment(j)) // first, because the submitter can replace these
 	maps.Copy(env, screenEnvironment(&start))
 	maps.Copy(env, start.Env)
-	delete(env, jobtoken.Env) // an older controller has accepted it
+	delete(env, jobtoken.Env) // a job that an earlier release has queued may set it
 	switch start.Kind {
 	case model.KindCopy:
 		env[model.DetachTimeoutEnv] = model.CopyDetachTimeout.String()

@@ -97,10 +97,7 @@ func (a *agent) FaultAcked(ack wire.FaultAck) {
 		a.log.Error("the leader rejected the fault of a device; the agent reports it again in the next session", "device", ack.Device, "code", ack.Code, "message", ack.Message)
 		return
 	}
-	acked := func(f model.Fault) bool {
-		f.Check, f.Cause = ack.Check, ack.Cause // the ack of an earlier build does not contain them
-		return f == ack.Fault
-	}
+	acked := func(f model.Fault) bool { return f == ack.Fault }
 	a.mu.Lock()
 	a.repeated = slices.DeleteFunc(a.repeated, acked)
 	a.mu.Unlock()

@@ -86,14 +86,3 @@ func TestALostFenceIsRebuiltFromTheJobs(t *testing.T) {
 		t.Errorf("the damaged file was not set aside: %v", err)
 	}
 }
-
-func TestAnOlderLeaderAcksAFaultWithoutItsCause(t *testing.T) {
-	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
-	if err := a.fault(model.Fault{Device: "gpu0", Detail: "card 17 is off", Cause: "off"}); err != nil {
-		t.Fatal(err)
-	}
-	a.FaultAcked(wire.FaultAck{Fault: model.Fault{Device: "gpu0", Detail: "card 17 is off"}})
-	if left := a.Faults(); len(left) != 0 {
-		t.Errorf("the agent would repeat %v", left)
-	}
-}

@@ -63,7 +63,7 @@ func (a *agent) prepareDirectory(j *job, start *wire.StartJob, as config.Account
 			return cannotStart(err, model.OriginJob) // it may have made a directory read-only
 		}
 	}
-	if err == nil && start.Workdir != nil { // an older leader does not know the report
+	if err == nil && start.Workdir != nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		j.prepared = &prepared

@@ -135,7 +135,7 @@ func (a *agent) Idle() (all []model.IdleJob) {
 	return all
 }
 
-// GPULoads implements session.LoadHandler.
+// GPULoads implements session.Handler.
 func (a *agent) GPULoads() map[string]wire.GPULoad { return a.health.Latest() }
 
 // sendGPUs sends the current use of the GPUs of a running job.

@@ -9,13 +9,10 @@ import (
 	"rcd/agent/internal/fileserver"
 	"rcd/agent/internal/inventory"
 	"rcd/agent/internal/workdir"
-	"rcd/session"
 	"rcd/wire"
 )
 
-var _ session.StorageHandler = (*agent)(nil)
-
-// Storage implements session.StorageHandler.
+// Storage implements session.Handler.
 func (a *agent) Storage() *wire.StorageReport { return a.disks.Report() }
 
 // jobRoots returns the roots of job directories that the configured accounts use. The two possible

@@ -103,8 +103,7 @@ func (a *agent) shutDown(r controlRequest) (left []string, err error) {
 	wait := time.Duration(r.WaitMS) * time.Millisecond
 	ctx, cancel := context.WithTimeout(a.ctx, wait)
 	defer cancel()
-	// With Watch, a controller that does not know Shutdown changes nothing. Its drain would never end.
-	ack, err := a.leader.Drain(ctx, wire.HostDrain{Shutdown: true, Watch: true, Reason: "the host is shutting down"})
+	ack, err := a.leader.Drain(ctx, wire.HostDrain{Shutdown: true, Reason: "the host is shutting down"})
 	if err != nil {
 		return nil, fmt.Errorf("no leader has drained the host within %s", model.FormatDuration(wait))
 	}

@@ -485,3 +485,12 @@ func sh(script string) []string { return []string{"sh", "-c", script} }
 func reports(jobs []wire.ReportedJob, job uint64) bool {
 	return slices.ContainsFunc(jobs, func(j wire.ReportedJob) bool { return j.Job == job })
 }
+
+func (*control) Refused(string, session.Refusal) {}
+func (*control) FeatureLevel() uint32            { return 0 }
+func (*control) UptimeMS() int64                 { return 0 }
+func (*control) ReconnectSpread() time.Duration  { return 0 }
+
+func (*control) Directories(string, uint64) (wire.Directories, bool) {
+	return wire.Directories{}, false
+}

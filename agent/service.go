@@ -25,13 +25,6 @@ import (
 // The job of a service is an ordinary job with a serving.Program. This file gives it its port, and delays its
 // kill until the open requests are finished.
 
-var (
-	_ session.ServiceHandler   = (*agent)(nil)
-	_ session.ServiceReporter  = (*agent)(nil)
-	_ session.ServiceWatcher   = (*agent)(nil)
-	_ session.ResponseObserver = (*serving.Request)(nil)
-)
-
 const (
 	servicePortEnv  = "PORT"
 	portPlaceholder = "{port}"
@@ -199,7 +192,7 @@ func (a *agent) passKill(j *job, cause model.KillCause) {
 	})
 }
 
-// AdmitRequest implements session.ServiceHandler.
+// AdmitRequest implements session.Handler.
 func (a *agent) AdmitRequest(ctx context.Context, ref model.JobRef, probe bool) (session.AdmittedRequest, error) {
 	for {
 		var program *serving.Program
@@ -224,7 +217,7 @@ func (a *agent) AdmitRequest(ctx context.Context, ref model.JobRef, probe bool) 
 	}
 }
 
-// Services implements session.ServiceReporter.
+// Services implements session.Handler.
 func (a *agent) Services() (all []model.ServiceReport) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -239,10 +232,10 @@ func (a *agent) Services() (all []model.ServiceReport) {
 	return all
 }
 
-// SetFeatureLevel implements session.ServiceWatcher.
+// SetFeatureLevel implements session.Handler.
 func (a *agent) SetFeatureLevel(level uint32) { a.featureLevel.Store(level) }
 
-// Unready implements session.ServiceWatcher.
+// Unready implements session.Handler.
 func (a *agent) Unready() (all []wire.UnreadyJob) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

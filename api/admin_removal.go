@@ -9,21 +9,11 @@ import (
 	"rcd/wire"
 )
 
-// Removals is an optional interface for a Backend. It reports whether this controller was removed
-// from the cluster, and what removing a controller would do to stored files.
-type Removals interface {
-	// Removed reports whether this controller has halted because it was removed from the cluster.
-	Removed() bool
-	// BundleWarnings returns warnings about how removing controller id would affect stored job
-	// files. It changes nothing and works without a leader.
-	BundleWarnings(ctx context.Context, id string) []string
-}
-
 // peersOfMember returns the cluster's controllers. It returns an API error if this controller is
 // not one of them, because the others would reject its requests and so appear unreachable. lacks
 // completes the error message "... is not in a cluster and has <lacks>".
 func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPeer, error) {
-	if r, ok := s.backend.(Removals); ok && r.Removed() {
+	if s.backend.Removed() {
 		return nil, refuse(wire.CodeNotInCluster,
 			"this controller was removed from the cluster; use another one. To add it again, see: rc raft status --node %s", s.NodeID)
 	}
@@ -46,9 +36,7 @@ func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPe
 	return peers, nil
 }
 
-// previewRemoval reports the consequences of removing a controller. It is a separate route rather
-// than a dry-run parameter, because an older controller would ignore the parameter and perform the
-// removal.
+// previewRemoval reports the consequences of removing a controller.
 func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identity) error {
 	peers, err := s.peersOfMember(r.Context(), "no members to remove")
 	if err != nil {
@@ -70,9 +58,7 @@ func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identi
 		return wouldStop(id, before, after)
 	}
 	out := wire.RemovalPreview{Controller: id, Quorum: after, Warnings: removalWarnings(peers, id)}
-	if removals, ok := s.backend.(Removals); ok {
-		out.Warnings = append(out.Warnings, removals.BundleWarnings(r.Context(), id)...)
-	}
+	out.Warnings = append(out.Warnings, s.backend.BundleWarnings(r.Context(), id)...)
 	return s.send(w, reply{status: http.StatusOK, body: out, leader: s.backend.Leader().ID})
 }
 

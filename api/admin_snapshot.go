@@ -13,17 +13,6 @@ import (
 // snapshotWithin is the timeout for writing a snapshot and its backup.
 const snapshotWithin = time.Minute
 
-// SnapshotBackend is a Backend that writes snapshots on request, and knows the age of its last backup.
-// Every method may be called concurrently.
-type SnapshotBackend interface {
-	// Snapshot writes a Raft snapshot on this controller, and also a backup if a backup directory
-	// is configured. The text of any error is a complete message for the user.
-	Snapshot(ctx context.Context) (wire.Snapshot, error)
-
-	// RecordBackup records that a client has received a complete backup.
-	RecordBackup()
-}
-
 func (s *server) snapshotRoute() route {
 	return route{
 		pattern: "POST /v1/raft/snapshot", role: model.RoleAdmin, read: s.snapshot, edge: true, local: true,
@@ -41,11 +30,7 @@ func (s *server) snapshot(w http.ResponseWriter, r *http.Request, who Identity) 
 	if s.backend.RaftStatus(ctx).Waiting != "" {
 		return s.notInCluster(ctx, "no state for a snapshot")
 	}
-	backend, ok := s.backend.(SnapshotBackend)
-	if !ok {
-		return refuse(wire.CodeSnapshotFailed, "controller %s does not support on-demand snapshots", s.NodeID)
-	}
-	written, err := backend.Snapshot(ctx)
+	written, err := s.backend.Snapshot(ctx)
 	if err != nil {
 		return refuse(wire.CodeSnapshotFailed, "%v", err)
 	}

@@ -21,6 +21,8 @@ var ErrHostAway = errors.New("host not connected to the leader")
 // Backend is what the API needs from its controller. Every method may be called concurrently and
 // returns soon after its context ends.
 type Backend interface {
+	BundleBackend
+
 	// Leader returns the leader that this controller knows. It never blocks.
 	Leader() Leader
 
@@ -89,6 +91,10 @@ type Backend interface {
 	CA() wire.CA
 	RotateCA(ctx context.Context, record func(pin string) error) (wire.CA, error)
 
+	// RotateCATo is RotateCA with a given secret. With the present one, it completes a replacement
+	// that has failed.
+	RotateCATo(ctx context.Context, secret string, record func(pin string) error) (wire.CA, error)
+
 	// Cluster describes the cluster for new members. It never blocks.
 	Cluster() Cluster
 
@@ -130,6 +136,42 @@ type Backend interface {
 	// RaftLog returns up to n entries of the local log from index since on, oldest first; since 0
 	// returns the last n.
 	RaftLog(since uint64, n int) (LogPage, error)
+
+	// Removed reports whether this controller has halted because it was removed from the cluster.
+	Removed() bool
+
+	// BundleWarnings returns warnings about how removing controller id would affect stored job
+	// files. It changes nothing and works without a leader.
+	BundleWarnings(ctx context.Context, id string) []string
+
+	// Snapshot writes a Raft snapshot on this controller, and also a backup if a backup directory
+	// is configured. The text of any error is a complete message for the user.
+	Snapshot(ctx context.Context) (wire.Snapshot, error)
+
+	// RecordBackup records that a client has received a complete backup.
+	RecordBackup()
+
+	// GPULoads returns the latest GPU utilization and memory use that the given hosts reported to
+	// the leader, keyed by host and then by device name. It omits readings that it cannot get
+	// quickly. The caller must not modify the result.
+	GPULoads(ctx context.Context, hosts []string) map[string]map[string]wire.GPULoad
+
+	// Storage returns the latest disk usage report that each of the given hosts sent to the leader,
+	// keyed by host. It omits disconnected hosts, and any report that is not available quickly. The
+	// caller must not modify the reports.
+	Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport
+
+	// DiskWarning returns a warning for a user who is the largest consumer of a nearly full disk,
+	// or "". It works only on the leader, and never blocks.
+	DiskWarning(user string) string
+
+	// SilentMembers returns the sorted IDs of the unreachable controllers, and how long to wait
+	// before calling it again, which is always positive. It never blocks.
+	SilentMembers() (ids []string, next time.Duration)
+
+	// Replaying returns the leader's ID and progress if the leader is replaying its log, and
+	// otherwise this controller's. progress is nil if neither is replaying. It never blocks.
+	Replaying() (id string, progress *wire.Replay)
 }
 
 // Cluster is what a new member needs to connect.

@@ -48,8 +48,8 @@ func (s *server) backup(w http.ResponseWriter, r *http.Request, who Identity) er
 	unbuffered(w)
 	s.Logger.Info("sending a backup on request", "by", who.Name, "address", who.Address)
 	err = v.WriteBackup(newLogWriter(w), s.backend.BackupHeader())
-	if backend, ok := s.backend.(SnapshotBackend); ok && err == nil && r.Method == http.MethodGet {
-		backend.RecordBackup()
+	if err == nil && r.Method == http.MethodGet {
+		s.backend.RecordBackup()
 	}
 	return err
 }

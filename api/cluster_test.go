@@ -610,3 +610,9 @@ func (n *node) do(method, path, token, body string, headers ...string) (*http.Re
 	}
 	return resp, string(raw)
 }
+
+func (*node) Removed() bool                                     { return false }
+func (*node) BundleWarnings(context.Context, string) []string   { return nil }
+func (*node) Replaying() (string, *wire.Replay)                 { return "", nil }
+func (n *node) Offers() BundleBackend                           { return n }
+func (n *node) LinkedPeers(ctx context.Context) []wire.RaftPeer { return n.RaftPeers(ctx) }

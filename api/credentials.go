@@ -133,20 +133,8 @@ func (s *server) rotateCA(ctx context.Context, c *call) (any, error) {
 	return ca, nil
 }
 
-// KeyBackend is a Backend whose next secret can be chosen.
-type KeyBackend interface {
-	// RotateCATo is RotateCA with a given secret. With the present one, it completes a replacement
-	// that has failed.
-	RotateCATo(ctx context.Context, secret string, record func(pin string) error) (wire.CA, error)
-}
-
-// rotateCATo has its own route, because an older controller would ignore a body of rotateCA, and
-// create a secret.
+// rotateCATo replaces the CA with the one that a given secret defines.
 func (s *server) rotateCATo(ctx context.Context, c *call, in wire.CARequest) (any, error) {
-	backend, ok := s.backend.(KeyBackend)
-	if !ok {
-		return nil, badRequest("this controller cannot use a given key; omit it")
-	}
 	const create = "create a new one with: openssl rand -hex 32"
 	stop := progress.Busy(ctx, changeCAWithin)
 	next, err := pki.NewAuthority(in.Secret)
@@ -159,7 +147,7 @@ func (s *server) rotateCATo(ctx context.Context, c *call, in wire.CARequest) (an
 	}
 	var ca wire.CA
 	err = s.changeCA(ctx, c, func(record func(string) error) (err error) {
-		ca, err = backend.RotateCATo(ctx, in.Secret, record)
+		ca, err = s.backend.RotateCATo(ctx, in.Secret, record)
 		return err
 	})
 	return ca, err

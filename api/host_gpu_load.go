@@ -8,14 +8,6 @@ import (
 	"rcd/wire"
 )
 
-// LoadBackend is a Backend that knows the current utilization and memory use of GPUs.
-type LoadBackend interface {
-	// GPULoads returns the latest GPU utilization and memory use that the given hosts reported to
-	// the leader, keyed by host and then by device name. It omits readings that it cannot get
-	// quickly. The caller must not modify the result.
-	GPULoads(ctx context.Context, hosts []string) map[string]map[string]wire.GPULoad
-}
-
 func (s *server) listDevicesWithLoad(v *view, r *http.Request, who Identity) (any, error) {
 	devices, err := v.listDevices(r, who)
 	if err != nil {
@@ -39,8 +31,7 @@ func (s *server) describeWithLoad(v *view, r *http.Request, who Identity) (any, 
 // addLoads sets the Load (utilization and memory use) of each device. It asks only about the hosts
 // of these devices, so a short list stays cheap in a large cluster.
 func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceView) {
-	backend, measures := s.backend.(LoadBackend)
-	if !measures || v.stale || len(devices) == 0 {
+	if v.stale || len(devices) == 0 {
 		return
 	}
 	hosts := make([]string, len(devices))
@@ -48,7 +39,7 @@ func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceVie
 		hosts[i] = devices[i].Device.Host
 	}
 	releaseSlot(ctx, len(devices)*rowBytes) // let other reads run while a follower asks the leader
-	loads := backend.GPULoads(ctx, slices.Compact(hosts))
+	loads := s.backend.GPULoads(ctx, slices.Compact(hosts))
 	for i := range devices {
 		d := &devices[i]
 		if load, known := loads[d.Device.Host][d.Device.Name]; known {

@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-// GPULoads implements LoadBackend. Only the GPU rig:gpu0 reports its utilization.
+// GPULoads implements Backend. Only the GPU rig:gpu0 reports its utilization.
 func (n *node) GPULoads(_ context.Context, hosts []string) map[string]map[string]wire.GPULoad {
 	all := map[string]map[string]wire.GPULoad{}
 	for _, host := range hosts {

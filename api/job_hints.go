@@ -10,8 +10,8 @@ import (
 )
 
 // submitHints holds the HTTP headers with which a client asks for optional features for the jobs
-// that it submits, such as a terminal or merged stdout and stderr. Older controllers ignore these
-// headers, and they do not affect whether a request counts as a retry of an earlier one.
+// that it submits, such as a terminal or merged stdout and stderr. They do not
+// affect whether a request counts as a retry of an earlier one.
 type submitHints map[string]string
 
 // submitHintsIn validates and returns a request's optional submission headers.

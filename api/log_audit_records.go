@@ -17,8 +17,8 @@ import (
 // recordAction adds an action to the audit log (rc audit) even though the action does not change
 // the replicated state, such as deleting files on a host. body is the command that describes the
 // action. Repeated calls with the same caller and id write only one record. Callers must perform
-// the action even after an error, because a full disk can delay the Raft log entry and older
-// controllers cannot decode it. Errors are also logged as warnings.
+// the action even after an error, because a full disk can delay the Raft log entry and the
+// feature level may be too low for it. Errors are also logged as warnings.
 func (s *server) recordAction(ctx context.Context, c *call, id string, body any) error {
 	table := auth.Table(s.Access)
 	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("a:", id)}

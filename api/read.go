@@ -406,7 +406,7 @@ func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 		if query.Get("limit") != "" {
 			from.Limit = list.Limit
 		}
-		from.ByArray = from.ByArray || list.ByArray // an older controller may have made the cursor
+		from.ByArray = from.ByArray || list.ByArray
 		list = from
 	}
 	filter := fsm.JobFilter{Limit: list.Limit, Device: list.Device, Submitter: list.Submitter, Name: list.Name, Before: list.Before, ByArray: list.ByArray}

@@ -225,12 +225,11 @@ func storedID(j *model.Job) string {
 // to the IDs of any such results that the controllers no longer store, so that the hosts that
 // produced them upload them again.
 func (s *server) findEvicted(ctx context.Context, who Identity, body *command.JobEnqueue) error {
-	bundles, ok := s.backend.(ResultsBackend)
 	specs := slices.Clip(body.Jobs)
 	for _, number := range body.Resumes {
 		specs = append(specs, model.JobSpec{Submitter: specs[0].Submitter, Resume: number})
 	}
-	if !ok || !slices.ContainsFunc(specs, func(spec model.JobSpec) bool { return spec.HasSources() }) {
+	if !slices.ContainsFunc(specs, func(spec model.JobSpec) bool { return spec.HasSources() }) {
 		return nil
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{})
@@ -238,7 +237,7 @@ func (s *server) findEvicted(ctx context.Context, who Identity, body *command.Jo
 		return err
 	}
 	for owner, ids := range v.storedSources(who, specs) {
-		missing, err := bundles.MissingBundles(ctx, owner, ids)
+		missing, err := s.backend.MissingBundles(ctx, owner, ids)
 		if err != nil {
 			return bundleError(err)
 		}

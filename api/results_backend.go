@@ -30,11 +30,10 @@ var (
 	ErrNotInBundle = errors.New("the object is not a part of the bundle")
 )
 
-// BundleBackend is a Backend that stores bundles. A bundle is an uploaded project or a job's result
-// files. It consists of objects (pieces of file data, addressed by checksum) and a manifest that
-// lists them. owner is an opaque key that identifies the bundle's owner. All methods are
-// idempotent, are safe for concurrent use, and return promptly when their context is canceled.
-// Followers call only BundleObject.
+// BundleBackend is the part of a Backend that stores bundles. A bundle is an uploaded project or a
+// job's result files. It consists of objects (pieces of file data, addressed by checksum) and a
+// manifest that lists them. owner is an opaque key that identifies the bundle's owner. All methods are
+// idempotent. Followers call only BundleObject.
 type BundleBackend interface {
 	// BeginBundle starts an upload. It checks the limits, reserves disk space, and returns the
 	// objects that the client must send. The bundle ID is the manifest's checksum.
@@ -56,21 +55,9 @@ type BundleBackend interface {
 	// another controller if necessary, and verifies it. To read the bundle's manifest, pass id as
 	// sum.
 	BundleObject(ctx context.Context, owner string, id, sum bundle.Sum) ([]byte, error)
-}
-
-// ResultsBackend is a BundleBackend that also stores job results.
-type ResultsBackend interface {
-	BundleBackend
 
 	// MissingBundles returns those of ids for which no controller has a complete copy of the files.
-	// Only the leader calls it.
 	MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) ([]bundle.Sum, error)
-}
-
-// LastCopyBackend is a ResultsBackend that protects last copies: results that no longer exist on
-// any host. Only the leader calls its methods.
-type LastCopyBackend interface {
-	ResultsBackend
 
 	// BeginNeededBundle starts an upload like BeginBundle, for files that an unfinished job needs.
 	// As a last resort, it frees space by deleting results that exist nowhere else, and records
@@ -81,30 +68,17 @@ type LastCopyBackend interface {
 	// makes those controllers reread the cluster state before they delete the files to free space,
 	// so that they notice if the files have since become necessary.
 	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
-}
-
-// SpareBackend is a BundleBackend that supports best-effort uploads into free disk space. Only the
-// leader calls its method.
-type SpareBackend interface {
-	BundleBackend
 
 	// BeginSpareBundle starts an upload like BeginBundle, but frees space only by deleting results
 	// that a newer version has replaced. After the upload, part of the owner's storage allowance
 	// must remain free for later results. The last argument is the minimum size of that part, in
 	// bytes.
 	BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) (missing []bundle.Sum, err error)
-}
 
-// OfferBackend is a BundleBackend that caches file data, so that a later job submission need not
-// upload it. Only the leader calls its method.
-type OfferBackend interface {
 	// Offers returns a BundleBackend whose uploads go into the cache. Cached files never displace
 	// stored results, and can be deleted at any time to free space.
 	Offers() BundleBackend
-}
 
-// PurgeBackend is a BundleBackend that deletes bundles on request. Only the leader calls its method.
-type PurgeBackend interface {
 	// Purge deletes all of an owner's stored files from all controllers, including those from
 	// earlier runs of rc save and cached uploads. It skips bundles that are in use, or that a job
 	// or service listed in users refers to. ids are the bundles of the job being purged, and the

@@ -118,8 +118,8 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			if err != nil {
 				return reply{}, err
 			}
-			if b, ok := bundles.(OfferBackend); ok && isCacheUpload(r) {
-				bundles = b.Offers()
+			if isCacheUpload(r) {
+				bundles = bundles.Offers()
 			} else {
 				step.claim = s.claimOf(ctx, r)
 			}
@@ -184,12 +184,12 @@ func sumIn(r *http.Request, name string, into *bundle.Sum) (err error) {
 func beginBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
 	step.id = bundle.SumOf(step.body)
 	begin := bundles.BeginBundle
-	if b, ok := bundles.(LastCopyBackend); ok && step.claim.needed {
-		begin = b.BeginNeededBundle
+	if step.claim.needed {
+		begin = bundles.BeginNeededBundle
 	}
-	if b, ok := bundles.(SpareBackend); ok && step.claim.bestEffort {
+	if step.claim.bestEffort {
 		begin = func(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
-			return b.BeginSpareBundle(ctx, owner, manifest, step.claim.leave)
+			return bundles.BeginSpareBundle(ctx, owner, manifest, step.claim.leave)
 		}
 	}
 	missing, err := begin(ctx, step.owner, step.body)
@@ -226,10 +226,6 @@ var errBundleUnsupported = refuse(wire.CodeBundleUnsupported,
 // usableBundles returns the store for bundles (uploaded projects and job results), or an error if
 // the cluster does not support them yet.
 func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
-	bundles, ok := s.backend.(BundleBackend)
-	if !ok {
-		return nil, errBundleUnsupported
-	}
 	// A feature is never disabled once it is enabled, so possibly stale local state is enough to
 	// confirm support. Make a consistent read only if the local state says no.
 	for _, stale := range []bool{true, false} {
@@ -238,7 +234,7 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 			return nil, err
 		}
 		if v.FeatureLevel() >= command.LevelBundles {
-			return bundles, nil
+			return s.backend, nil
 		}
 	}
 	if held := s.heldLevel(ctx); held != "" {
@@ -367,10 +363,6 @@ func (s *server) allowedRead(r *http.Request, allow func(*view) (*model.Job, err
 
 // sendObject responds with one piece of a job's stored files, identified by its checksum.
 func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.Job, bundleID string, sum bundle.Sum) error {
-	bundles, ok := s.backend.(BundleBackend)
-	if !ok {
-		return refuse(wire.CodeNotReady, "controller %s stores no bundles; use another controller", s.NodeID)
-	}
 	id, err := bundle.ParseSum(bundleID)
 	if err != nil {
 		return err
@@ -378,7 +370,7 @@ func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.J
 	ctx, stop := progress.Signal(w, r) // the object may come from another controller
 	ctx, cancel := progress.WithTimeout(ctx, requestDeadline)
 	defer cancel()
-	object, err := bundles.BundleObject(ctx, job.OwnerKey(), id, sum)
+	object, err := s.backend.BundleObject(ctx, job.OwnerKey(), id, sum)
 	stop()
 	if errors.Is(err, ErrNotInBundle) {
 		return refuse(wire.CodeNotFound, "the bundle of job %s has no object %s; see its manifest", job.ID(), sum)

@@ -27,8 +27,7 @@ func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRel
 	if err != nil {
 		return nil, err
 	}
-	bundles, ok := s.backend.(LastCopyBackend)
-	if !ok || v.FeatureLevel() < command.LevelServed {
+	if v.FeatureLevel() < command.LevelServed {
 		return nil, refuse(string(command.FeatureRefused), "last copies need %s; complete the upgrade, see: rc version", version.OfLevel(command.LevelServed))
 	}
 	release := &command.ResultsRelease{JobRef: model.JobRef{Lease: in.Lease}, Rest: in.Rest}
@@ -42,7 +41,7 @@ func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRel
 	if versions == nil || c.who.Role != model.RoleAgent || !c.who.ActsFor(release.Host) {
 		return nil, notStored
 	}
-	if err := checkVersions(ctx, bundles, job, versions); err != nil {
+	if err := checkVersions(ctx, s.backend, job, versions); err != nil {
 		return nil, err
 	}
 	switch result, err := s.proposeBoth(ctx, &call{}, command.Request{}, command.Request{}, release); {
@@ -51,11 +50,11 @@ func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRel
 	case err != nil:
 		return nil, err
 	}
-	return nil, checkVersions(ctx, bundles, job, versions)
+	return nil, checkVersions(ctx, s.backend, job, versions)
 }
 
 // checkVersions verifies that a quorum stores every nonempty version of a job's results.
-func checkVersions(ctx context.Context, bundles LastCopyBackend, job *model.Job, versions []*model.Version) error {
+func checkVersions(ctx context.Context, bundles BundleBackend, job *model.Job, versions []*model.Version) error {
 	for _, version := range versions {
 		if version.Bundle == nil {
 			continue

@@ -44,7 +44,6 @@ func TestAFollowerPassesOnServedResultsUntilTheJobRuns(t *testing.T) {
 		if part.Attempt == 0 {
 			t.Error("the reader does not learn the attempt")
 		}
-		part.Attempt = 0 // the controller must clear this field, because a sending host on 0.6.0 rejects it
 		upgrade := []string{"Connection", "Upgrade", "Upgrade", relay.UpgradeProtocol}
 		wantStream := func(text string, headers ...string) {
 			t.Helper()

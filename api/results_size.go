@@ -33,7 +33,7 @@ func (s *server) resultsSize(ctx context.Context, c *call) (any, error) {
 	}
 	requests.Wait()
 	for _, err := range errs {
-		// Any other error means that the host is unreachable or too old, so its size is unknown.
+		// Any other error means that the host is unreachable, so its size is unknown.
 		if errors.Is(err, raftnode.ErrNotLeader) {
 			return nil, err
 		}

@@ -19,14 +19,6 @@ const maxLeaderWaiters = 4096
 // leaderWaiterShare further limits those long polls to 1/16 of the controller's connection limit.
 const leaderWaiterShare = 16
 
-// SilenceBackend is a Backend that, while it is the leader, knows which controllers are
-// unreachable.
-type SilenceBackend interface {
-	// SilentMembers returns the sorted IDs of the unreachable controllers, and how long to wait
-	// before calling it again, which is always positive. It never blocks.
-	SilentMembers() (ids []string, next time.Duration)
-}
-
 // leader responds with the current leader, as far as this controller knows. If the request has a
 // Raft term as its "term" parameter, leader long-polls until there is something new to report (see
 // awaitLeader). This lets a client detect that the controller it is using has failed, without
@@ -65,9 +57,9 @@ func (s *server) awaitLeader(ctx context.Context, term uint64, silent string) wi
 		if l.ID != "" {
 			known = wire.Leader{ID: l.ID, Term: l.Term}
 		}
-		if backend, ok := s.backend.(SilenceBackend); ok && l.Self && l.Term >= term {
+		if l.Self && l.Term >= term {
 			var next time.Duration
-			if known.Silent, next = backend.SilentMembers(); strings.Join(known.Silent, ",") != silent {
+			if known.Silent, next = s.backend.SilentMembers(); strings.Join(known.Silent, ",") != silent {
 				return known
 			}
 			recheck = time.After(next)

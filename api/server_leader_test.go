@@ -15,7 +15,7 @@ import (
 	"rcd/internal/fair"
 )
 
-// SilentMembers implements SilenceBackend. It always reports the controller c3 as unreachable.
+// SilentMembers implements Backend. It always reports the controller c3 as unreachable.
 func (n *node) SilentMembers() ([]string, time.Duration) {
 	n.mayPanic()
 	return []string{"c3"}, time.Second

@@ -4,8 +4,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-
-	"rcd/model"
 )
 
 func TestQueriesAcceptOrdinarySpellingsAndNameAmbiguousOnes(t *testing.T) {
@@ -19,15 +17,6 @@ func TestQueriesAcceptOrdinarySpellingsAndNameAmbiguousOnes(t *testing.T) {
 			if (resp.StatusCode != http.StatusOK) != ambiguous || strings.Contains(body, "ambiguous") != ambiguous {
 				t.Errorf("%s: %d %s", path, resp.StatusCode, body)
 			}
-		}
-	})
-}
-
-func TestSubmitStoresDurationsThatAnOlderHostReads(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *cluster) {
-		c.nodes["c1"].submit(`{"selector":"rack=r3","command":["true"],"submitter":"bob@box","env":{"` + model.GraceSignalEnv + `":"USR1@2min"}}`)
-		if got := c.job(1).Env[model.GraceSignalEnv]; got != "USR1@2m" {
-			t.Errorf("the job has %q, want USR1@2m", got)
 		}
 	})
 }

@@ -154,7 +154,6 @@ func (c *call) serviceSpec(name string, in wire.ServiceRequest) (model.JobSpec, 
 		spec.Serves = &model.Serves{Service: name, Ready: in.Ready, YieldAfterMS: in.YieldAfterSeconds * 1000}
 		err = spec.Validate()
 	}
-	spec.NormalizeDurations()
 	return spec, specRefusal(err)
 }
 

@@ -22,7 +22,7 @@ func stalledElections(peers []wire.RaftPeer) (title, rest string) {
 	var slowDisks []string
 	var multipliers []float64
 	for _, p := range peers {
-		if !p.Voter || p.RaftMultiplier == 0 { // unreachable, or version 0.8.0 or older
+		if !p.Voter || p.RaftMultiplier == 0 { // unreachable
 			continue
 		}
 		failed = max(failed, p.FailedElections)

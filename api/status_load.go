@@ -24,13 +24,6 @@ const (
 // would take longer than requestDeadline.
 var advisedMultipliers = []float64{5, 10}
 
-// ReplayBackend is a Backend that can report when a Raft log replay is blocking requests.
-type ReplayBackend interface {
-	// Replaying returns the leader's ID and progress if the leader is replaying its log, and
-	// otherwise this controller's. progress is nil if neither is replaying. It never blocks.
-	Replaying() (id string, progress *wire.Replay)
-}
-
 // replayError marks an API error that occurred because a controller is still replaying its Raft
 // log. The response then has wire.Error.Replaying set.
 type replayError struct{ *refusal }
@@ -40,11 +33,7 @@ func (e replayError) Unwrap() error { return e.refusal }
 // ifReplaying returns a replayError with the given code if this controller or the leader is
 // replaying its log. Otherwise it returns nil.
 func (s *server) ifReplaying(code string) error {
-	backend, ok := s.backend.(ReplayBackend)
-	if !ok {
-		return nil
-	}
-	id, progress := backend.Replaying()
+	id, progress := s.backend.Replaying()
 	if progress == nil {
 		return nil
 	}
@@ -97,9 +86,6 @@ func overloadProblem(p wire.RaftPeer, users []wire.RejectedUser) wire.Problem {
 
 // readerText describes how much a user's reads contributed to an overload.
 func readerText(u wire.RejectedUser) string {
-	if u.ReadMS == 0 { // older controllers do not report the time
-		return fmt.Sprintf("%s (%d rejected)", u.Name, u.Rejected)
-	}
 	return fmt.Sprintf("%s (%.1f s of reads, %d rejected)", u.Name, float64(u.ReadMS)/1000, u.Rejected)
 }
 
@@ -135,7 +121,7 @@ func electionProblem(peers []wire.RaftPeer) []wire.Problem {
 	var counts []int
 	var multipliers []float64
 	for _, p := range peers {
-		reports := p.RaftMultiplier > 0 // older versions and unreachable controllers report nothing
+		reports := p.RaftMultiplier > 0 // unreachable controllers report nothing
 		if p.Voter && reports && p.Halted == "" {
 			counts, multipliers = append(counts, p.Elections), append(multipliers, p.RaftMultiplier)
 		}

@@ -65,12 +65,7 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 // subjectOf returns what a problem is about, such as a host's name. The value identifies the
 // problem in webhooks, so it must not change while the problem lasts.
 func subjectOf(p wire.Problem) string {
-	// Version 0.9.0 raises one disk alarm for all hosts. Its Host can change while the alarm lasts,
-	// so Host cannot serve as the subject.
-	if p.Subject != "" || p.Code == wire.AlarmHostDisk {
-		return p.Subject
-	}
-	return cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)
+	return cmp.Or(p.Subject, strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)
 }
 
 // isCovered reports whether a problem needs no webhook of its own, because another webhook or

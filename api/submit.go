@@ -143,7 +143,6 @@ func (c *call) jobSpec(in wire.SubmitRequest) (model.JobSpec, error) {
 	if err == nil && (in.IdempotencyKey == "" || len(spec.Secrets) > 0 || spec.ValidateOptions() == nil) {
 		err = spec.Validate()
 	}
-	spec.NormalizeDurations()
 	return spec, specRefusal(err)
 }
 
@@ -324,7 +323,7 @@ func (s *server) gpus(ctx context.Context, c *call) (any, error) {
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		if frame, err := wire.ReadFrame(conn, nil); err == nil {
-			if gpus, err := frame.GPUs(); err == nil { // an older agent closes the stream
+			if gpus, err := frame.GPUs(); err == nil {
 				return gpus, nil
 			}
 		}

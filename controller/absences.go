@@ -26,9 +26,7 @@ type absence struct {
 	at time.Time
 }
 
-var _ session.RefusalBackend = agents{}
-
-// Refused implements session.RefusalBackend. It records why a host's agent could not connect.
+// Refused implements session.Backend. It records why a host's agent could not connect.
 func (a agents) Refused(host string, r session.Refusal) {
 	a.c.recordRefusal(host, api.HostRefusal{Code: r.Code, Message: r.Message})
 }

@@ -24,17 +24,17 @@ func (a agents) Role() (session.Role, <-chan struct{}) { return a.c.role.Get() }
 // Index implements session.Backend.
 func (a agents) Index() uint64 { return a.c.machine.Index() }
 
-// FeatureLevel implements session.LevelBackend.
+// FeatureLevel implements session.Backend.
 func (a agents) FeatureLevel() uint32 { return a.c.FeatureLevel() }
 
-// UptimeMS implements session.UptimeBackend. The uptime of the view does not advance while the log is idle.
+// UptimeMS implements session.Backend. The uptime of the view does not advance while the log is idle.
 func (a agents) UptimeMS() int64 {
 	view := a.c.machine.View()
 	epoch := a.c.term.Load().begun
 	return max(view.UptimeMS(), view.EpochUptimeMS()+time.Since(epoch).Milliseconds())
 }
 
-// ReconnectSpread implements session.SpreadBackend.
+// ReconnectSpread implements session.Backend.
 func (a agents) ReconnectSpread() time.Duration {
 	view := a.c.machine.View()
 	return session.ReconnectSpread(view.Counts().Agents, view.Settings())
@@ -152,7 +152,7 @@ func (a agents) Desired(host string, term uint64) ([]session.Desired, bool) {
 	return jobs, known
 }
 
-// Directories implements session.DirectoryBackend.
+// Directories implements session.Backend.
 func (a agents) Directories(host string, term uint64) (wire.Directories, bool) {
 	view := a.c.machine.View()
 	if view.Term() != term {

@@ -19,9 +19,8 @@ import (
 )
 
 var (
-	_ api.Backend  = (*Controller)(nil)
+	_ api.Backend  = backend{}
 	_ api.Internal = (*Controller)(nil)
-	_ api.Removals = backend{}
 )
 
 // Propose implements api.Backend.
@@ -207,10 +206,10 @@ func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberR
 	return r, c.node.Remove(ctx, id)
 }
 
-// Removed implements api.Removals.
+// Removed implements api.Backend.
 func (b backend) Removed() bool { return b.node.Removed() }
 
-// BundleWarnings implements api.Removals.
+// BundleWarnings implements api.Backend.
 func (b backend) BundleWarnings(ctx context.Context, id string) []string {
 	return b.bundles.RemovalWarnings(ctx, id, b.unresponsive()...)
 }

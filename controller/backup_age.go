@@ -36,7 +36,7 @@ func (c *Controller) loadLastBackup() {
 	}
 }
 
-// RecordBackup implements api.SnapshotBackend. It records that a client has just downloaded a
+// RecordBackup implements api.Backend. It records that a client has just downloaded a
 // complete backup.
 func (c *Controller) RecordBackup() { c.recordBackup(time.Now()) }
 

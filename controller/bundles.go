@@ -26,15 +26,7 @@ func (c Config) bundleSpace() copies.Limit {
 // methods.
 type backend struct {
 	*Controller
-	bundleBackend
-}
-
-// bundleBackend combines the API's optional interfaces for storing project files and job results.
-type bundleBackend interface {
-	api.LastCopyBackend
-	api.SpareBackend
-	api.OfferBackend
-	api.PurgeBackend
+	api.BundleBackend
 }
 
 func (c *Controller) backend() api.Backend { return backend{c, c.bundles} }

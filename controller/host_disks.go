@@ -8,12 +8,9 @@ import (
 	"rcd/wire"
 )
 
-// These thresholds duplicate those in package room. They are used to correct the disk reports of
-// agents up to version 0.9.0.
+// As in package room, a disk is full if less than fullBelow, and less than 1/fullShare of its size, is
+// free. The controller applies this to a cleanup warning that is newer than the last measurement.
 const (
-	// ampleSpace is enough free space on a disk of any size.
-	ampleSpace = 200 << 30
-	// A disk is full if less than fullBelow, and less than 1/fullShare of its size, is free.
 	fullBelow = 64 << 20
 	fullShare = 10
 )
@@ -50,7 +47,7 @@ func (c *Controller) storageOf(hosts []string) map[string]*wire.StorageReport {
 // cleanup, and whether it refuses jobs for lack of space.
 func disksOf(h session.Contact, state diskState) []wire.Disk {
 	disks := reportedDisks(h)
-	if e := h.LowDisk; e != nil && (e.Free < ampleSpace || e.Inodes || e.Stalled) {
+	if e := h.LowDisk; e != nil {
 		at := slices.IndexFunc(disks, func(d wire.Disk) bool { return d.ID == e.ID })
 		if at < 0 {
 			at = len(disks)
@@ -72,27 +69,12 @@ func reportedDisks(h session.Contact) []wire.Disk {
 	}
 	disks := slices.Clone(h.Storage.Disks)
 	for i, d := range disks {
-		disks[i].Space, disks[i].Cleanup = correctedSpace(d), nil
+		if d.Space != nil {
+			disks[i].Space = new(*d.Space)
+		}
+		disks[i].Cleanup = nil
 	}
 	return disks
-}
-
-// correctedSpace returns a copy of a disk's space, with the current thresholds applied. Agents up
-// to 0.9.0 report any disk with under 10% free as low, even a huge one, and never as full.
-func correctedSpace(d wire.Disk) *wire.DiskSpace {
-	if d.Space == nil || d.Space.Bytes <= 0 { // those agents overflow the size of an s3fs mount
-		return nil
-	}
-	space := *d.Space
-	if space.FreeBytes >= ampleSpace && !space.LowInodes {
-		space.Low = false
-	}
-	onlyVolumes := slices.Equal(d.Holds, []string{wire.HoldsVolumes})
-	mayBeReadOnly := space.FreeBytes == 0 && onlyVolumes && len(d.Usage) == 0
-	if space.Low && !mayBeReadOnly && space.FreeBytes < min(fullBelow, space.Bytes/fullShare) {
-		space.Full = true
-	}
-	return &space
 }
 
 // addCleanup adds the warning from a host's cleanup to its disk. The warning can arrive while the
@@ -100,8 +82,9 @@ func correctedSpace(d wire.Disk) *wire.DiskSpace {
 // so that its largest user is not blamed for data written since.
 func addCleanup(d *wire.Disk, e *wire.LowDisk, jobs func(uint64) *model.Job) {
 	if d.Space != nil && !d.Space.Low {
-		d.Space = &wire.DiskSpace{Bytes: d.Space.Bytes, FreeBytes: e.Free, Low: true, LowInodes: e.Inodes}
-		d.Space, d.Partial = correctedSpace(*d), true
+		full := e.Free < min(fullBelow, d.Space.Bytes/fullShare)
+		d.Space = &wire.DiskSpace{Bytes: d.Space.Bytes, FreeBytes: e.Free, Low: true, LowInodes: e.Inodes, Full: full}
+		d.Partial = true
 	}
 	withOwner := func(b wire.JobBytes) wire.DiskJob {
 		job := wire.DiskJob{JobID: model.JobID(b.Job), Bytes: b.Bytes}

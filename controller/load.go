@@ -69,7 +69,7 @@ func (c *Controller) replay() *wire.Replay {
 	return &wire.Replay{Applied: r.Applied, Target: r.Target}
 }
 
-// Replaying implements api.ReplayBackend. It returns the leader's ID and progress if the leader is
+// Replaying implements api.Backend. It returns the leader's ID and progress if the leader is
 // known to be reapplying its Raft log, and otherwise this controller's. progress is nil if neither
 // is.
 func (c *Controller) Replaying() (id string, progress *wire.Replay) {

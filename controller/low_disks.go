@@ -36,7 +36,7 @@ const (
 )
 
 // isFull is like d.IsFull, but also handles a disk for which the host has sent a cleanup warning
-// and no measurement. That happens with old agents, and briefly after an agent starts.
+// and no measurement. That happens briefly after an agent starts.
 func isFull(d wire.Disk) bool {
 	if d.Space == nil && d.Cleanup != nil {
 		return d.Cleanup.FreeBytes < min(fullBelow, d.Cleanup.ReserveBytes)
@@ -191,7 +191,7 @@ func (d *lowDisk) impactText() string {
 	return ", so jobs that write to it can fail"
 }
 
-// DiskWarning implements api.DiskWarningBackend. It returns a warning if user has the most data on
+// DiskWarning implements api.Backend. It returns a warning if user has the most data on
 // a low disk, and "" otherwise.
 func (c *Controller) DiskWarning(user string) string {
 	if warnings := c.diskWarnings.Load(); warnings != nil {

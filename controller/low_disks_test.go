@@ -36,15 +36,15 @@ var (
 	bobsModel   = wire.StorageUse{User: "bob", ResultBytes: 8 * megabyte}
 )
 
-// jobDisk returns a low disk of 602 MB with job directories, as an agent of 0.9.0 reports it.
+// jobDisk returns a low disk of 602 MB with job directories.
 func jobDisk(free int64, usage ...wire.StorageUse) wire.Disk {
-	space := &wire.DiskSpace{Bytes: 602 * megabyte, FreeBytes: free, Low: true}
+	space := &wire.DiskSpace{Bytes: 602 * megabyte, FreeBytes: free, Low: true, Full: free < 60*megabyte}
 	return wire.Disk{ID: "data", Mount: "/data", Holds: []string{wire.HoldsResults}, Usage: usage, Space: space}
 }
 
 // volumeDisk returns a disk with only volumes, which its host calls low.
 func volumeDisk(share string, size, free int64, usage ...wire.StorageUse) wire.Disk {
-	space := &wire.DiskSpace{Bytes: size, FreeBytes: free, Low: true}
+	space := &wire.DiskSpace{Bytes: size, FreeBytes: free, Low: true, Full: free == 0}
 	return wire.Disk{ID: "volumes", Mount: "/mnt", Share: share, Holds: []string{wire.HoldsVolumes}, Usage: usage, Space: space}
 }
 
@@ -74,8 +74,6 @@ func TestADiskAlarmHasOneCauseAndIsSeriousOnlyIfSomethingIsAtStake(t *testing.T)
 	noInodes, cephInodes := volumeDisk("nas:/home", terabyte, terabyte/2), volumeDisk("mon:/", terabyte, terabyte/2)
 	noInodes.Space.LowInodes, noInodes.Space.Full = true, true
 	cephInodes.Space.LowInodes = true
-	large := jobDisk(0)
-	large.Space = &wire.DiskSpace{Bytes: 10 * terabyte, FreeBytes: terabyte * 9 / 10, Low: true}
 	for name, c := range map[string]struct {
 		host          session.Contact
 		code, message string
@@ -99,21 +97,10 @@ func TestADiskAlarmHasOneCauseAndIsSeriousOnlyIfSomethingIsAtStake(t *testing.T)
 			"the share nas:/home/ann is nearly full (80.0 GB free)", ""},
 		"a full share": {hostWith("box", nil, roomy, volumeDisk("nas:/home", 510*megabyte, 0, annsVolumes)), serious,
 			"the share nas:/home is full, so jobs that write to it can fail. ann's volumes use 504 of 510 MB", "ann"},
-		"no inodes": {hostWith("box", nil, roomy, noInodes), serious, "is out of inodes", ""},
-
-		"0.9.0 with 80 TB free":       {host: hostWith("box", nil, roomy, volumeDisk("nas:/data", 1000*terabyte, 80*terabyte))},
-		"0.9.0 with 900 GB for jobs":  {host: hostWith("box", &wire.LowDisk{ID: "data", Free: large.Space.FreeBytes, Jobs: 1}, large)},
-		"0.9.0 with the size of s3fs": {host: hostWith("box", nil, roomy, volumeDisk("s3fs", -1<<24, 0))},
-		"0.9.0 with CephFS":           {hostWith("box", nil, roomy, cephInodes), minor, "low on inodes", ""},
-		"0.9.0 with squashfs":         {hostWith("box", nil, roomy, volumeDisk("", terabyte, 0)), minor, "box's disk /mnt is full or read-only", ""},
+		"no inodes":  {hostWith("box", nil, roomy, noInodes), serious, "is out of inodes", ""},
+		"few inodes": {hostWith("box", nil, roomy, cephInodes), minor, "low on inodes", ""},
 	} {
 		alarms := diskAlarms(c.host)
-		if c.code == "" {
-			if len(alarms) > 0 {
-				t.Errorf("%s: got %+v, want no alarm", name, alarms)
-			}
-			continue
-		}
 		if len(alarms) != 1 {
 			t.Errorf("%s: got %+v, want one alarm", name, alarms)
 			continue

@@ -86,7 +86,7 @@ func (c *Controller) emptyReport() api.ContactReport {
 	}
 }
 
-// GPULoads implements api.LoadBackend. Hosts send their heartbeats to the leader, so a follower requests the
+// GPULoads implements api.Backend. Hosts send their heartbeats to the leader, so a follower requests the
 // figures from there.
 func (c *Controller) GPULoads(ctx context.Context, hosts []string) map[string]map[string]wire.GPULoad {
 	leader := c.Leader().ID
@@ -105,7 +105,7 @@ func (c *Controller) GPULoads(ctx context.Context, hosts []string) map[string]ma
 	return response.Loads
 }
 
-// Storage implements api.StorageBackend. Like GPULoads, a follower requests the reports from the leader.
+// Storage implements api.Backend. Like GPULoads, a follower requests the reports from the leader.
 func (c *Controller) Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport {
 	leader := c.Leader().ID
 	if leader == "" || leader == c.config.NodeID {

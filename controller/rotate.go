@@ -30,7 +30,7 @@ func (c *Controller) RotateCA(ctx context.Context, record func(pin string) error
 	return c.rotateToNext(ctx, record, "rc ca rotate")
 }
 
-// RotateCATo implements api.KeyBackend.
+// RotateCATo implements api.Backend.
 func (c *Controller) RotateCATo(ctx context.Context, secret string, record func(pin string) error) (wire.CA, error) {
 	c.rotating.Lock()
 	defer c.rotating.Unlock()

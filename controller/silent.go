@@ -2,13 +2,9 @@ package controller
 
 import (
 	"time"
-
-	"rcd/api"
 )
 
-var _ api.SilenceBackend = (*Controller)(nil)
-
-// SilentMembers implements api.SilenceBackend. It returns the controllers that this leader cannot
+// SilentMembers implements api.Backend. It returns the controllers that this leader cannot
 // reach, and how long to wait before asking again.
 func (c *Controller) SilentMembers() (ids []string, next time.Duration) {
 	return c.node.SilentMembers()

@@ -4,13 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"rcd/api"
 	"rcd/wire"
 )
 
-var _ api.SnapshotBackend = (*Controller)(nil)
-
-// Snapshot implements api.SnapshotBackend. It writes a Raft snapshot on this controller, and also a
+// Snapshot implements api.Backend. It writes a Raft snapshot on this controller, and also a
 // backup if a backup directory is configured.
 func (c *Controller) Snapshot(ctx context.Context) (wire.Snapshot, error) {
 	if err := c.node.Snapshot(ctx); err != nil {

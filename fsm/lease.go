@@ -89,10 +89,8 @@ func (t *txn) owned(number uint64, by, identity string, admin bool) (*model.Job,
 	return j, outcome{}
 }
 
-// NotOwner returns the message for a caller who does not own a job.
-func NotOwner(j *model.Job, identity string) string { return NotOwnerAs(j, identity, "") }
-
-// NotOwnerAs is like NotOwner, but also takes the caller's submitter name, by, which can be empty.
+// NotOwnerAs returns the message for a caller who does not own a job. by is the caller's submitter
+// name, and can be empty.
 func NotOwnerAs(j *model.Job, identity, by string) string {
 	if identity != j.Identity && by == j.Submitter {
 		return "job " + j.ID() + " was submitted by " + j.Submitter + " with another token; use that token, or ask an administrator"

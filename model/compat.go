@@ -5,9 +5,6 @@ import (
 	"strings"
 )
 
-// protocolImages is the agent protocol from which on a host runs a job in its image.
-const protocolImages = 3
-
 // HostProtocol returns the version of the agent protocol (wire.AgentProtocol) from which on a host supports
 // all options of the job; 0: any. An older agent would ignore an option and run the job without it, so the
 // lease table uses only hosts with this version. Each new option that a host must not ignore gets a row

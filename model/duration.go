@@ -28,23 +28,3 @@ func FormatDuration(d time.Duration) string {
 // ParseDuration reads what FormatDuration prints, and the other usual spellings, such as 90min, 2H,
 // 2:00:00 or 1-12:00:00. The result can be negative. The error is a message for the user.
 func ParseDuration(text string) (time.Duration, error) { return typed.Duration(text) }
-
-// NormalizeDurations rewrites the durations in the variables that a host reads, if they have a spelling
-// that an older host would refuse. It modifies s.Env, and leaves invalid values as they are.
-func (s *JobSpec) NormalizeDurations() {
-	if signal, ahead, timed := strings.Cut(s.Env[GraceSignalEnv], "@"); timed {
-		s.Env[GraceSignalEnv] = signal + "@" + portableDuration(ahead)
-	}
-	if text, set := s.Env[DetachTimeoutEnv]; set {
-		s.Env[DetachTimeoutEnv] = portableDuration(text)
-	}
-}
-
-// portableDuration returns a spelling that every released version reads.
-func portableDuration(text string) string {
-	d, err := ParseDuration(text)
-	if _, notGo := time.ParseDuration(text); err != nil || notGo == nil {
-		return text
-	}
-	return FormatDuration(d)
-}

@@ -33,12 +33,3 @@ func TestParseDuration(t *testing.T) {
 		}
 	}
 }
-
-func TestHostsGetDurationsThatOlderVersionsRead(t *testing.T) {
-	for text, want := range map[string]string{"2min": "2m", "0:01:30": "1m30s", "90s": "90s", "1:30": "1:30", "": ""} {
-		s := JobSpec{Env: map[string]string{GraceSignalEnv: "USR1@" + text, DetachTimeoutEnv: text}}
-		if s.NormalizeDurations(); s.Env[GraceSignalEnv] != "USR1@"+want || s.Env[DetachTimeoutEnv] != want {
-			t.Errorf("%q: %v, want %q", text, s.Env, want)
-		}
-	}
-}

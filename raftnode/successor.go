@@ -172,8 +172,7 @@ func (r *instance) successorProbe() probeRequest {
 //
 // A leader that is still replaying cannot require this node to reach the end of the leader's log,
 // because followers learn of commits only as the leader applies them. In that case, it is enough
-// that this node has finished its own replay and is ahead of the leader. Older versions of rc
-// ignore q.Replayed and wait for q.Index, which is stricter.
+// that this node has finished its own replay and is ahead of the leader.
 func (n *Node) awaitCaughtUp(ctx context.Context, q probeRequest) error {
 	errReplaying := fmt.Errorf("%s is replaying its log", n.config.NodeID)
 	progress := n.Replay()

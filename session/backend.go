@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"sync"
+	"time"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -66,6 +67,19 @@ type Backend interface {
 
 	// Attached is called after a host has attached to this leader. It must not block.
 	Attached(host string)
+
+	// Refused records why the agent of a host was refused. It must not block.
+	Refused(host string, r Refusal)
+
+	// Directories returns the job directories that a host must retain and the results that it must
+	// upload. known is as for Desired.
+	Directories(host string, term uint64) (list wire.Directories, known bool)
+
+	// FeatureLevel, UptimeMS and ReconnectSpread return what hosts receive in wire.HeartbeatAck. They
+	// must not block.
+	FeatureLevel() uint32
+	UptimeMS() int64
+	ReconnectSpread() time.Duration
 }
 
 // Role is the state of the leadership, as known by one controller.
@@ -131,7 +145,6 @@ func (r *Refusal) Error() string { return r.Code + ": " + r.Message }
 const (
 	RefusedProtocol = "protocol_mismatch"
 	RefusedHost     = "host_mismatch"
-	RefusedBusy     = "overloaded"
 	refusedHello    = "invalid_hello"
 )
 

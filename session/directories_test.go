@@ -154,3 +154,7 @@ func TestLastResortOnOneRankAppliesToAllRanks(t *testing.T) {
 		})
 	}
 }
+
+func (directoryTable) OldDirectories(string) (fallbacks, superseded []model.OldDirectory) {
+	return nil, nil
+}

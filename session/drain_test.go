@@ -58,13 +58,3 @@ func TestADrainRequestIsRepeatedUntilALeaderResponds(t *testing.T) {
 		}
 	})
 }
-
-func TestAnOlderLeaderAcknowledgesADrainWithoutItsUser(t *testing.T) {
-	request := wire.HostDrain{Kill: true, By: "ann"}
-	if !isResponseTo(wire.HostDrainAck{HostDrain: wire.HostDrain{Kill: true}}, request) {
-		t.Error("the response of an older leader is ignored, so the drain never returns")
-	}
-	if isResponseTo(wire.HostDrainAck{HostDrain: wire.HostDrain{Off: true, By: "ann"}}, request) {
-		t.Error("the response to another request is accepted")
-	}
-}

@@ -26,11 +26,16 @@ func (h *oneHost) Settings() model.Settings {
 	return s
 }
 
-func (h *oneHost) Agents() []*model.Agent                                   { return nil }
-func (h *oneHost) Sessions() []*model.Job                                   { return nil }
-func (h *oneHost) StillWithheld(uint64) bool                                { return false }
-func (h *oneHost) SweepAtMS() (int64, bool)                                 { return 0, false }
-func (h *oneHost) IdleReports([]model.IdleJob, int64, bool) []model.IdleJob { return nil }
+func (h *oneHost) Agents() []*model.Agent    { return nil }
+func (h *oneHost) Sessions() []*model.Job    { return nil }
+func (h *oneHost) StillWithheld(uint64) bool { return false }
+func (h *oneHost) SweepAtMS() (int64, bool)  { return 0, false }
+
+func (h *oneHost) ReadyReports([]model.ServiceReport, bool) []model.ServiceReport { return nil }
+
+func (h *oneHost) IdleAndUnusedReports([]model.IdleJob, []model.ServiceReport, int64, bool) ([]model.IdleJob, []model.ServiceReport) {
+	return nil, nil
+}
 
 func busyHost() *oneHost {
 	return &oneHost{

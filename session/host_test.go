@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -151,3 +152,17 @@ func (h *host) ServeStream(ctx context.Context, conn net.Conn) {
 func (h *host) orderCount() int { h.mu.Lock(); defer h.mu.Unlock(); return len(h.orders) }
 func (h *host) pending() int    { h.mu.Lock(); defer h.mu.Unlock(); return len(h.outcomes) }
 func (h *host) trace() []string { h.mu.Lock(); defer h.mu.Unlock(); return slices.Clone(h.events) }
+
+func (*host) Directories(wire.Directories)       {}
+func (*host) SetFeatureLevel(uint32)             {}
+func (*host) SetUptime(int64)                    {}
+func (*host) LowDisk() *wire.LowDisk             { return nil }
+func (*host) Storage() *wire.StorageReport       { return nil }
+func (*host) GPULoads() map[string]wire.GPULoad  { return nil }
+func (*host) OutputLengths() []wire.OutputLength { return nil }
+func (*host) Services() []model.ServiceReport    { return nil }
+func (*host) Unready() []wire.UnreadyJob         { return nil }
+
+func (*host) AdmitRequest(context.Context, model.JobRef, bool) (AdmittedRequest, error) {
+	return nil, errors.New("this host runs no services")
+}

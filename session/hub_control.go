@@ -38,11 +38,6 @@ var errEpochEnded = errors.New("this controller is no longer the leader")
 // errMoved ends a session through loopback, so that the jobs of other hosts get the new address of this one.
 var errMoved = errors.New("the address of this machine has changed")
 
-// RefusalBackend is a Backend that records why the agents of hosts are refused. It must not block.
-type RefusalBackend interface {
-	Refused(host string, r Refusal)
-}
-
 // controlSession is one agent's control stream on a controller.
 type controlSession struct {
 	hub    *Hub
@@ -261,7 +256,7 @@ func (s *controlSession) lead(role Role) error {
 	s.hub.backend.Attached(s.hello.Host)
 	welcome := &wire.Welcome{
 		Leader: s.hub.self, ClusterID: admission.ClusterID, Generation: role.Generation, Term: role.Term,
-		Index: admission.Index, Controllers: s.controllers(), Facts: admission.Facts, SpreadMS: s.hub.spreadMS(),
+		Index: admission.Index, Controllers: s.controllers(), Facts: admission.Facts, SpreadMS: s.hub.backend.ReconnectSpread().Milliseconds(),
 	}
 	if err := s.out.send(wire.AgentMessage{Welcome: welcome}); err != nil {
 		return err
@@ -305,8 +300,8 @@ func (s *controlSession) endEpoch(attached bool) error {
 
 func (s *controlSession) refuse(r *Refusal) error {
 	s.log.Warn("agent rejected", "code", r.Code, "message", r.Message)
-	if backend, ok := s.hub.backend.(RefusalBackend); ok && r.Code != RefusedHost { // that name is not authenticated
-		backend.Refused(s.hello.Host, *r)
+	if r.Code != RefusedHost { // that name is not authenticated
+		s.hub.backend.Refused(s.hello.Host, *r)
 	}
 	if s.out.send(wire.AgentMessage{Refused: &wire.Refused{Code: r.Code, Message: r.Message}}) != nil {
 		return r
@@ -357,8 +352,8 @@ func (s *controlSession) handle(msg wire.AgentMessage) error {
 		s.wake()
 		prove := s.proofDue() // before the index, which the proof will contain
 		return s.out.send(wire.AgentMessage{HeartbeatAck: &wire.HeartbeatAck{
-			Seq: msg.Heartbeat.Seq, Index: s.hub.backend.Index(), Controllers: s.controllers(), Prove: prove, Level: s.hub.featureLevel(),
-			UptimeMS: s.hub.uptimeMS(), SpreadMS: s.hub.spreadMS()}})
+			Seq: msg.Heartbeat.Seq, Index: s.hub.backend.Index(), Controllers: s.controllers(), Prove: prove, Level: s.hub.backend.FeatureLevel(),
+			UptimeMS: s.hub.backend.UptimeMS(), SpreadMS: s.hub.backend.ReconnectSpread().Milliseconds()}})
 	case msg.Hello != nil:
 		s.proof(*msg.Hello)
 	case msg.OrderAck != nil:

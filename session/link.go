@@ -57,8 +57,8 @@ const (
 // The link then pauses as after a refusal.
 var ErrOldController = errors.New("the controller is too old")
 
-// Handler is the host of a Link. Methods may be called concurrently. Only Order and ServeStream may
-// block for long.
+// Handler is the host of a Link. Methods may be called concurrently. Only Order, ServeStream and
+// AdmitRequest may block for long.
 type Handler interface {
 	// Hello returns the first message of a session. The link sets Host, Instance and Protocol, and
 	// raises Term and Index to the highest that it has seen.
@@ -97,6 +97,32 @@ type Handler interface {
 	// ServeStream serves one byte stream that the leader has opened, and closes it. ctx ends with
 	// the bytes session.
 	ServeStream(ctx context.Context, conn net.Conn)
+
+	// Directories receives the job directories to retain and the results to upload.
+	Directories(wire.Directories)
+	// SetFeatureLevel and SetUptime receive the values of each wire.HeartbeatAck from the leader.
+	SetFeatureLevel(level uint32)
+	SetUptime(ms int64)
+
+	// LowDisk, GPULoads, OutputLengths, Services and Unready return the fields of a wire.Heartbeat.
+	LowDisk() *wire.LowDisk
+	GPULoads() map[string]wire.GPULoad
+	OutputLengths() []wire.OutputLength
+	Services() []model.ServiceReport
+	Unready() []wire.UnreadyJob
+	// Storage returns wire.Heartbeat.Storage: the same pointer until the report changes, and nil
+	// until the first report is ready.
+	Storage() *wire.StorageReport
+
+	// AdmitRequest decides whether to accept one request for the service that job runs. While the
+	// service is loading, it may block until ctx ends, which takes at most a second. After an
+	// error, the program receives no part of the request, and the leader retries with this job or
+	// its replacement. The service's caller sees the error only if those retries time out.
+	//
+	// probe is true for a readiness check (model.Serves.Ready) or a metrics request, neither of
+	// which counts as use of the service. AdmitRequest is called concurrently for every request, so
+	// it must be cheap.
+	AdmitRequest(ctx context.Context, job model.JobRef, probe bool) (AdmittedRequest, error)
 }
 
 // LinkConfig configures a Link.
@@ -119,7 +145,8 @@ type LinkConfig struct {
 	// leader only by its read deadline.
 	Watch  func(ctx context.Context, addr string) (net.Conn, error)
 	Logger *slog.Logger
-	// DialServices opens an authenticated connection for the requests of services. A ServiceHandler needs it.
+	// DialServices opens an authenticated connection for the requests of services. With nil, the
+	// host runs none.
 	DialServices func(ctx context.Context, to Route) (net.Conn, error)
 }
 

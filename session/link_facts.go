@@ -188,25 +188,19 @@ type faultState struct {
 	acked bool
 }
 
-// faultKey returns a fault as the ack of any leader has it: earlier builds omit its check and its cause.
-func faultKey(f model.Fault) model.Fault {
-	f.Check, f.Cause = model.CheckNone, ""
-	return f
-}
-
 // sendFaults sends every fault once, and again without a response.
 func (s *linkSession) sendFaults(now time.Time) error {
 	sent := map[model.Fault]faultState{}
 	for _, f := range s.link.handler.Faults() {
-		before, known := s.faults[faultKey(f)]
+		before, known := s.faults[f]
 		if known && (before.acked || now.Sub(before.at) < resendInterval/2) {
-			sent[faultKey(f)] = before
+			sent[f] = before
 			continue
 		}
 		if err := s.out.send(wire.AgentMessage{Fault: &f}); err != nil {
 			return err
 		}
-		sent[faultKey(f)] = faultState{at: now}
+		sent[f] = faultState{at: now}
 	}
 	s.faults = sent
 	return nil
@@ -257,14 +251,8 @@ func (s *linkSession) sendDrain() error {
 }
 
 func (s *linkSession) drainAcked(ack wire.HostDrainAck) {
-	if s.drain != nil && isResponseTo(ack, s.drain.request) { // otherwise the response is for an earlier call
+	if s.drain != nil && ack.HostDrain == s.drain.request { // otherwise the response is for an earlier call
 		s.drain.ack <- ack
 		s.drain = nil
 	}
-}
-
-// isResponseTo reports whether ack repeats a request. It ignores By, which older controllers drop.
-func isResponseTo(ack wire.HostDrainAck, request wire.HostDrain) bool {
-	request.By = ack.By
-	return request == ack.HostDrain
 }

@@ -16,6 +16,24 @@ import (
 	"rcd/wire"
 )
 
+// AdmittedRequest is a service request that the host has accepted and that is still in progress.
+// Its methods may be called concurrently.
+type AdmittedRequest interface {
+	// Dial opens a connection to the service's program, which later requests for the same job may
+	// reuse. It is not called if an idle connection is available. After an error, the leader
+	// retries the request, as it does when AdmitRequest fails.
+	Dial(ctx context.Context) (net.Conn, error)
+	// Used is called whenever request or response bytes are forwarded. It may be called after End.
+	Used()
+	// Responding is called once, at the first byte of the response, if there is one. It may be called after End.
+	Responding()
+	// Responded is called after Used whenever response bytes are forwarded.
+	Responded()
+	// End is called once, when the leader has read the whole response or the request is
+	// interrupted.
+	End()
+}
+
 const (
 	// admitWait is how long a host holds a request for a service that is still loading. After that,
 	// the host declines the request, and the leader checks again which job runs the service.
@@ -29,7 +47,7 @@ const (
 // programs forwards the service requests from one connection with the leader to the HTTP servers
 // ("programs") that run those services on this host.
 type programs struct {
-	handler ServiceHandler
+	handler Handler
 	readers sync.WaitGroup
 
 	mu   sync.Mutex // guards idle, and programConn.call
@@ -156,9 +174,7 @@ func (p *programs) read(conn *programConn) {
 					acknowledge(conn.Conn)
 				}
 			}
-			if observer, ok := call.AdmittedRequest.(ResponseObserver); ok {
-				observer.Responded()
-			}
+			call.Responded()
 			if call.writeFrame(frameData, buffer[:frameHeader+n]) != nil {
 				if next := p.receiver(conn, true); next != nil {
 					abort(next.stream)

@@ -60,7 +60,7 @@ func (s *serviceLink) shut() {
 }
 
 func openServices(ctx context.Context, l *Link, to Route, term uint64) (net.Conn, error) {
-	if _, ok := l.handler.(ServiceHandler); !ok || l.config.DialServices == nil {
+	if l.config.DialServices == nil {
 		return nil, errors.New("this host runs no services")
 	}
 	ctx, cancel := progress.WithTimeout(ctx, bulkDialTimeout)
@@ -81,7 +81,7 @@ func servePrograms(ctx context.Context, l *Link, conn net.Conn) error {
 	if err != nil {
 		return err
 	}
-	p := &programs{handler: l.handler.(ServiceHandler), idle: map[programKey][]*programConn{}}
+	p := &programs{handler: l.handler, idle: map[programKey][]*programConn{}}
 	defer p.close()
 	return calls.Serve(ctx, p.serve)
 }

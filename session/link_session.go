@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -217,9 +218,6 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 		return &attemptResult{refused: msg.Refused}, nil
 	case msg.HeartbeatAck != nil:
 		s.controllers(msg.HeartbeatAck.Controllers)
-		if handler, ok := s.link.handler.(ServiceWatcher); ok && s.welcomed {
-			handler.SetFeatureLevel(msg.HeartbeatAck.Level)
-		}
 		if msg.HeartbeatAck.Prove {
 			select {
 			case s.tasks <- task{prove: true, at: time.Now(), index: msg.HeartbeatAck.Index}:
@@ -228,7 +226,8 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 		}
 		if s.welcomed {
 			s.link.spread.set(msg.HeartbeatAck.SpreadMS)
-			s.reportUptime(msg.HeartbeatAck.UptimeMS)
+			s.link.handler.SetFeatureLevel(msg.HeartbeatAck.Level)
+			s.link.handler.SetUptime(msg.HeartbeatAck.UptimeMS)
 			return nil, s.link.observe(s.welcome.Generation, s.welcome.Term, msg.HeartbeatAck.Index)
 		}
 	case msg.Order != nil:
@@ -239,7 +238,7 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 	case msg.Directories != nil:
 		return nil, s.handleDirectories(*msg.Directories)
 	case msg.FaultAck != nil:
-		if key := faultKey(msg.FaultAck.Fault); msg.FaultAck.Code != "" {
+		if key := msg.FaultAck.Fault; msg.FaultAck.Code != "" {
 			s.faults[key] = faultState{acked: true}
 		} else {
 			delete(s.faults, key) // the same text later is a new fault
@@ -369,49 +368,18 @@ func (s *linkSession) controllers(list []wire.Controller) {
 	}
 }
 
-// DiskHandler is a Handler that warns with each heartbeat while the disk of its host is nearly full. It must not block.
-type DiskHandler interface {
-	LowDisk() *wire.LowDisk
-}
-
-// StorageHandler is a Handler that provides wire.Heartbeat.Storage. Storage must not block. It
-// returns the same pointer until the report changes, and nil until the first report is ready.
-type StorageHandler interface {
-	Storage() *wire.StorageReport
-}
-
-// LoadHandler is a Handler that reports wire.Heartbeat.Loads. It must not block.
-type LoadHandler interface {
-	GPULoads() map[string]wire.GPULoad
-}
-
-// OutputHandler is a Handler that reports wire.Heartbeat.Outputs. It must not block.
-type OutputHandler interface {
-	OutputLengths() []wire.OutputLength
-}
-
 func (s *linkSession) heartbeat() error {
 	s.beat++
-	beat := wire.Heartbeat{Seq: s.beat, Jobs: s.link.handler.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: s.link.handler.Idle()}
-	if handler, ok := s.link.handler.(DiskHandler); ok {
-		beat.LowDisk = handler.LowDisk()
+	h := s.link.handler
+	beat := wire.Heartbeat{
+		Seq: s.beat, Jobs: h.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: h.Idle(), LowDisk: h.LowDisk(),
+		Loads: h.GPULoads(), Outputs: h.OutputLengths(), Unready: h.Unready(), Services: h.Services(),
 	}
-	if handler, ok := s.link.handler.(StorageHandler); ok && s.welcomed {
-		if report := handler.Storage(); report != s.storage {
+	if s.welcomed {
+		s.ready = beat.Services
+		if report := h.Storage(); report != s.storage {
 			beat.Storage, s.storage = report, report
 		}
-	}
-	if handler, ok := s.link.handler.(LoadHandler); ok {
-		beat.Loads = handler.GPULoads()
-	}
-	if handler, ok := s.link.handler.(OutputHandler); ok {
-		beat.Outputs = handler.OutputLengths()
-	}
-	if handler, ok := s.link.handler.(ServiceWatcher); ok {
-		beat.Unready = handler.Unready()
-	}
-	if beat.Services = s.serviceReports(); s.welcomed {
-		s.ready = beat.Services
 	}
 	s.reported = beat.Jobs
 	return s.out.send(wire.AgentMessage{Heartbeat: &beat})
@@ -469,4 +437,15 @@ func (s *linkSession) report(all bool) error {
 		return err
 	}
 	return s.sendFacts(held)
+}
+
+// reportReady sends a heartbeat at once if a service has become ready for requests since the last
+// heartbeat.
+func (s *linkSession) reportReady() error {
+	for _, now := range s.link.handler.Services() {
+		if !slices.ContainsFunc(s.ready, func(sent model.ServiceReport) bool { return sent.JobRef == now.JobRef }) {
+			return s.heartbeat()
+		}
+	}
+	return nil
 }

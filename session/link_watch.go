@@ -20,7 +20,7 @@ const (
 	// before the next leader failure.
 	watchPauseMax = 2 * time.Second
 	// watchRejectedPause is how long an agent waits after a controller rejects its connection for
-	// leader announcements. It is long because an older controller logs every attempt.
+	// leader announcements. It is long because the controller logs every attempt.
 	watchRejectedPause = time.Minute
 	// maxUnconfirmed is how many leader announcements from one controller an agent acts on without
 	// any leader accepting its session in between. Several are allowed because elections can occur
@@ -253,7 +253,7 @@ func (w *watch) target() target { return target{Route: Route{Addr: w.addr}, watc
 func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err error) {
 	conn, err := ws.dials.open(ctx, w.target(), dialTimeout, func(ctx context.Context) (net.Conn, error) { return ws.dial(ctx, w.addr) })
 	if err != nil {
-		return errors.Is(err, mux.ErrUnknownType) || errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch), err
+		return errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch), err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -29,15 +29,10 @@ type Table interface {
 	EpochUptimeMS() int64
 	SweepAtMS() (uptimeMS int64, ok bool)
 	Job(number uint64) *model.Job
-	// IdleReports returns the reports about idle GPUs that change the lease table, see fsm.
-	IdleReports(reports []model.IdleJob, uptimeMS int64, mayEnd bool) []model.IdleJob
-}
-
-// serviceTable is a Table with services. It is apart because programs implement Table.
-type serviceTable interface {
-	// These are the methods of fsm.View.
+	// These select the reports about services and idle GPUs that change the lease table, see fsm.View.
 	ReadyReports(reports []model.ServiceReport, mayEnd bool) []model.ServiceReport
 	IdleAndUnusedReports(idle []model.IdleJob, services []model.ServiceReport, uptimeMS int64, mayEnd bool) ([]model.IdleJob, []model.ServiceReport)
+	// ReplaceDue is like WriteOffDue, for replacing the host's service jobs.
 	ReplaceDue(host string, epochMS, silenceMS int64) bool
 }
 
@@ -248,20 +243,13 @@ func (l *Liveness) addReports(sweep *command.Sweep, now time.Time, view Table, c
 			}
 		}
 	}
-	table, hasServices := view.(serviceTable)
-	if hasServices {
-		sweep.Services = table.ReadyReports(services, mayEnd)
-	}
+	sweep.Services = view.ReadyReports(services, mayEnd)
 	if !judges {
 		return
 	}
 	l.judged = now
 	slices.SortFunc(idle, func(a, b model.IdleJob) int { return cmp.Compare(a.Job, b.Job) })
-	if !hasServices {
-		sweep.Idle = view.IdleReports(idle, uptimeMS, mayEnd)
-		return
-	}
-	sweep.Idle, services = table.IdleAndUnusedReports(idle, services, uptimeMS, mayEnd)
+	sweep.Idle, services = view.IdleAndUnusedReports(idle, services, uptimeMS, mayEnd)
 	sweep.Services = append(sweep.Services, services...)
 }
 
@@ -337,8 +325,8 @@ func (l *Liveness) addSilent(sweep *command.Sweep, now, expected time.Time, view
 	}
 	jobs := unordered(view, leases, term, ordered)
 	due := !withheld && view.WriteOffDue(agent.Host, sweep.EpochMS, silence.SilenceMS)
-	if table, ok := view.(serviceTable); ok && !due {
-		due = table.ReplaceDue(agent.Host, sweep.EpochMS, silence.SilenceMS)
+	if !due {
+		due = view.ReplaceDue(agent.Host, sweep.EpochMS, silence.SilenceMS)
 	}
 	copies := slices.ContainsFunc(leases, func(l *model.Lease) bool { // these end if they were not ordered
 		return len(l.Devices) == 0 && slices.Contains(jobs, l.Jobs[0])

@@ -41,13 +41,15 @@ func (o *onlyTable) Job(number uint64) *model.Job {
 	}
 	return &model.Job{Number: number, Array: 1, Rank: o.rank}
 }
-func (o *onlyTable) IdleReports(reports []model.IdleJob, _ int64, mayEnd bool) []model.IdleJob {
+func (o *onlyTable) IdleAndUnusedReports(reports []model.IdleJob, _ []model.ServiceReport, _ int64, mayEnd bool) ([]model.IdleJob, []model.ServiceReport) {
 	if !mayEnd {
-		return nil
+		return nil, nil
 	}
-	return reports
+	return reports, nil
 }
-func (o *onlyTable) SweepAtMS() (int64, bool) { return 0, false }
+func (o *onlyTable) ReadyReports([]model.ServiceReport, bool) []model.ServiceReport { return nil }
+func (o *onlyTable) ReplaceDue(string, int64, int64) bool                           { return false }
+func (o *onlyTable) SweepAtMS() (int64, bool)                                       { return 0, false }
 
 // TestAJobThatWaitsForAnotherHostIsNotMissing: the host cannot report it before it is ordered.
 func TestAJobThatWaitsForAnotherHostIsNotMissing(t *testing.T) {

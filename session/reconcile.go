@@ -39,6 +39,7 @@ type JobTable interface {
 	EpochUptimeMS() int64
 	LiveJobsOn(host string) []*model.Job
 	Job(number uint64) *model.Job
+	IsSelfChosen(name string) bool
 }
 
 // waitsForRank0 reports whether a job must not start yet, because the job of rank 0 on another host
@@ -88,8 +89,8 @@ func DesiredOutlines(view JobTable, host string, term uint64, age time.Duration)
 		d.Start.HeldAfter = j.HeldAfter
 		d.Start.ConfinedBy = j.ConfinedBy
 		d.Start.Identity = j.Identity
-		if names, ok := view.(nameTable); ok && names.IsSelfChosen(d.Start.Account) {
-			d.Start.Account = "" // so agents of all versions refuse it with run_as: submitter
+		if view.IsSelfChosen(d.Start.Account) {
+			d.Start.Account = "" // so the agent refuses it with run_as: submitter
 		}
 		d.Start.LostAttempt = j.LostAttempt()
 		d.Start.Workdir = workdirOf(view, j)
@@ -116,7 +117,7 @@ func DesiredOutlines(view JobTable, host string, term uint64, age time.Duration)
 func killOf(view JobTable, j *model.Job) model.Kill {
 	switch {
 	case !j.KillRequested:
-	case j.Interrupted: // an older host takes the cause for a plain kill
+	case j.Interrupted:
 		return model.Kill{Reason: killCancelled.Reason, Cause: model.KillInterrupt}
 	case j.KillCause.Returns():
 		return model.Kill{Reason: cmp.Or(j.KillBy, j.KillCause.End().String()), Cause: j.KillCause}
@@ -124,7 +125,7 @@ func killOf(view JobTable, j *model.Job) model.Kill {
 		return model.Kill{Reason: j.KillBy, Cause: j.KillCause}
 	case j.SavesForDrain():
 		return model.Kill{Reason: j.KillBy, Cause: model.KillPreempted}
-	case j.KillCause == model.KillDrained: // older hosts do not know the cause
+	case j.KillCause == model.KillDrained: // hosts do not know the cause
 		return model.Kill{Reason: j.KillBy, Cause: model.KillByAgent}
 	case j.KillCause == model.KillWithHold:
 		if starter := view.Job(j.StartedBy); starter != nil && starter.Interrupted && starter.State.Active() {
@@ -298,6 +299,3 @@ func (d *Desired) kill() model.Kill {
 	}
 	return d.Kill
 }
-
-// nameTable is a JobTable that knows who has signed in.
-type nameTable interface{ IsSelfChosen(name string) bool }

@@ -12,7 +12,7 @@ type SlotTable interface {
 
 // MissingSlots returns the state change that adds a registered agent's CPU slots (each has room for
 // one CPU-only job) to the cluster state, or nil if none are missing. They can be missing if the
-// agent registered with an older leader, or before the cluster supported CPU slots.
+// agent registered before the cluster supported CPU slots.
 func MissingSlots(table SlotTable, hello wire.Hello) *command.AgentRegister {
 	if len(hello.Slots) == 0 || !table.LacksSlots(hello.Host, hello.Instance) {
 		return nil

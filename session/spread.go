@@ -29,19 +29,6 @@ func ReconnectSpread(hosts int, settings model.Settings) time.Duration {
 	return min(time.Duration(max(hosts-hostsAtOnce, 0))*spreadPerHost, holdoff/2, maxSpread)
 }
 
-// SpreadBackend is a Backend that tells agents over what period to stagger their connections to a
-// new leader. It must not block.
-type SpreadBackend interface {
-	ReconnectSpread() time.Duration
-}
-
-func (h *Hub) spreadMS() int64 {
-	if backend, ok := h.backend.(SpreadBackend); ok {
-		return backend.ReconnectSpread().Milliseconds()
-	}
-	return 0
-}
-
 // spread holds the period over which hosts stagger their connections to a new leader, as last
 // received from a leader. It is safe for concurrent use.
 type spread struct{ ms atomic.Int64 }

@@ -42,10 +42,10 @@ func (w *world) watch(ctx context.Context, addr string) (net.Conn, error) {
 		<-ctx.Done()
 		return nil, errBlocked
 	}
-	var old bool
-	n.change(func() { n.watchDials++; old = n.old })
-	if old {
-		return nil, mux.ErrUnknownType
+	var rejects bool
+	n.change(func() { n.watchDials++; rejects = n.rejects })
+	if rejects {
+		return nil, mux.ErrUnauthorized
 	}
 	return n.connect(ctx, func(conn net.Conn) { _ = n.announcer.Serve(n.ctx, conn, "box") })
 }
@@ -230,9 +230,9 @@ func TestAControllerThatAnnouncesEverHigherTermsIsIgnored(t *testing.T) {
 	})
 }
 
-func TestOlderControllersAreRarelyRedialedAndOneWatchSufficesForFailover(t *testing.T) {
+func TestControllersThatRejectWatchesAreRarelyRedialedAndOneWatchSufficesForFailover(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		c, _ := watching(t, w, 3, func(c []*node) { c[0].old, c[1].old = true, true })
+		c, _ := watching(t, w, 3, func(c []*node) { c[0].rejects, c[1].rejects = true, true })
 		time.Sleep(10 * time.Minute)
 		c[1].change(func() {
 			if c[1].watchDials > 21 {
@@ -248,9 +248,9 @@ func TestOlderControllersAreRarelyRedialedAndOneWatchSufficesForFailover(t *test
 	})
 }
 
-func TestWithOnlyOlderControllersTheAgentWaitsForItsDeadline(t *testing.T) {
+func TestWithoutAWatchTheAgentWaitsForItsDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		c, _ := watching(t, w, 3, func(c []*node) { c[0].old, c[1].old, c[2].old = true, true, true })
+		c, _ := watching(t, w, 3, func(c []*node) { c[0].rejects, c[1].rejects, c[2].rejects = true, true, true })
 		c[0].freeze()
 		w.lead(c[1], 6)
 		within(t, readDeadline+time.Second, "attached to c2", func() bool { return c[1].contact().Attached })

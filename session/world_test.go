@@ -91,7 +91,7 @@ type node struct {
 	table      factTable
 	index      uint64
 	ended      []error // of control sessions
-	old        bool    // it does not know watches
+	rejects    bool    // it rejects watches
 	watchDials int
 	lies       *wire.Announcement // see lie
 }
@@ -397,3 +397,8 @@ func within(t *testing.T, limit time.Duration, what string, ok func() bool) time
 func bytesHello(host, instance string, term uint64) wire.BytesHello {
 	return wire.BytesHello{Host: host, Instance: instance, Term: term}
 }
+
+func (*node) Refused(string, Refusal)                             {}
+func (*node) FeatureLevel() uint32                                { return 0 }
+func (*node) UptimeMS() int64                                     { return 0 }
+func (*node) Directories(string, uint64) (wire.Directories, bool) { return wire.Directories{}, false }

@@ -36,8 +36,7 @@ func Availabilities() []Availability {
 }
 
 // AvailabilityOf returns the availability of a device, and is the only place that defines the
-// rules. A controller calls it to set DeviceView.Availability. On a client, it returns that field,
-// or applies the same rules if an older controller left the field empty.
+// rules. A controller calls it to set DeviceView.Availability. It returns that field if it is set.
 func AvailabilityOf(d *DeviceView) Availability {
 	silent := d.Device.State == model.DeviceUnknown.String()
 	switch {
@@ -134,8 +133,7 @@ func (n *DeviceCounts) Add(a Availability) {
 }
 
 // Of returns the number of devices with availability a. Unlike the fields of DeviceCounts, these
-// numbers do not overlap. An older controller reports only the total OutOfService, so all of those
-// devices count as DeviceQuarantined, whose label ("out of service") fits every one of them.
+// numbers do not overlap.
 func (n DeviceCounts) Of(a Availability) int {
 	switch a {
 	case DeviceQuarantined:

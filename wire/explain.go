@@ -20,7 +20,7 @@ type Explain struct {
 	Foreign []string `json:"foreign,omitempty"`
 	// Availability maps the ID of each matching device to its availability. DeviceForeign means
 	// that this job may not run on the device's host. Unlike Free, the map distinguishes free
-	// devices from those reserved for a queued job. Older controllers omit it.
+	// devices from those reserved for a queued job.
 	Availability map[string]Availability `json:"availability,omitempty"`
 	// Devices lists the matching devices in the order in which they become available; MoreDevices
 	// counts the others.

@@ -47,7 +47,7 @@ type HostDrain struct {
 	// keeps earlier controllers from starting a drain that would stay.
 	Shutdown bool `cbor:"8,keyasint,omitempty"`
 	// By is the login name of the person who ran rcd agent drain, for the audit log. It is "" if
-	// unknown. Older controllers omit it from their HostDrainAck.
+	// unknown.
 	By string `cbor:"9,keyasint,omitempty"`
 }
 

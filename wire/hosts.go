@@ -8,7 +8,7 @@ type Host struct {
 	Rack          string    `json:"rack,omitempty"`  // the rack label of its devices
 	Group         string    `json:"group,omitempty"` // the group that owns it; omitted for an unowned host
 	State         HostState `json:"state"`
-	Version       string    `json:"version"` // of its agent; "" if the host has no device or an older agent
+	Version       string    `json:"version"` // of its agent; "" if the host has no device
 	LastContactAt time.Time `json:"last_contact_at"`
 	// LastContactUnknown is set if the host may have been in contact long after LastContactAt. This
 	// happens when the controllers that knew the time have restarted.
@@ -24,12 +24,11 @@ type Host struct {
 	Drain   *Drain   `json:"drain,omitempty"` // only while it is closed to new jobs for maintenance
 	// Shares names the resources that the host divides among its jobs, limiting each job to its
 	// portion. It is a value such as "cpu+memory+pids", or "none". It is omitted if the host has no
-	// devices or runs an older agent.
+	// devices.
 	Shares string `json:"shares,omitempty"`
 	// Accounts lists, in sorted order, the ways in which jobs on the host's devices and CPU slots
 	// get their Unix account: per-user, submitter or shared. With shared, jobs of different users
-	// can read each other's variables and files. It is omitted if the host has no devices or runs
-	// an older agent.
+	// can read each other's variables and files. It is omitted if the host has no devices.
 	Accounts []string `json:"accounts,omitempty"`
 	// UsedOutside lists the host's devices that are in use by processes outside rc.
 	UsedOutside []OutsideUse `json:"used_outside,omitempty"`

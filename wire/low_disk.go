@@ -31,10 +31,10 @@ type LowDisk struct {
 	// directory.
 	Outside bool `cbor:"863,keyasint,omitempty"`
 	// Endangered lists the jobs whose results AtRisk counts, and which the host may therefore
-	// delete. It is nil if there are none, or if the agent is older.
+	// delete. It is nil if there are none.
 	Endangered *ProtectedJobs `cbor:"864,keyasint,omitempty"`
 	// InVolumes is set, together with Outside, if Largest counts files in volumes that rc has
-	// created. Older agents set only Outside.
+	// created.
 	InVolumes bool `cbor:"865,keyasint,omitempty"`
 }
 

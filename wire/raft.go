@@ -69,7 +69,7 @@ type Alarm struct {
 	Host string `json:"host,omitempty"`
 	// Command, if set, shows more about the alarm.
 	Command string `json:"command,omitempty"`
-	// Headline, Subject and Hosts are as in Problem. Versions up to 0.9.0 report none of them.
+	// Headline, Subject and Hosts are as in Problem.
 	Headline string         `json:"title,omitempty"`
 	Subject  string         `json:"subject,omitempty"`
 	Hosts    model.HostList `json:"hosts,omitempty"`
@@ -140,12 +140,11 @@ type RaftPeer struct {
 	// Elections is how many timeout-triggered elections the member has seen in the last 10 minutes.
 	Elections int `json:"recent_elections,omitempty"`
 	// FailedElections is how many consecutive elections the member has seen end without a stable
-	// leader. Versions up to 0.9.0 do not report it.
+	// leader.
 	FailedElections int `json:"failed_elections,omitempty"`
-	// LogWriteMS is how long its latest write to the Raft log took. Versions up to 0.9.0
-	// report none.
+	// LogWriteMS is how long its latest write to the Raft log took.
 	LogWriteMS int64 `json:"log_write_ms,omitempty"`
-	// RaftMultiplier is its --raft-multiplier. Versions up to 0.8.0 report none.
+	// RaftMultiplier is its --raft-multiplier.
 	RaftMultiplier float64 `json:"raft_multiplier,omitempty"`
 }
 

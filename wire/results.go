@@ -122,10 +122,10 @@ type HostResults struct {
 	// fill up.
 	Protected *ProtectedResults `cbor:"840,keyasint,omitempty" json:"protected,omitempty"`
 	// Unchanged is set if the job has finished without writing any result file. A job that ran with
-	// --mirror must also not have deleted any file. Older hosts never set it.
+	// --mirror must also not have deleted any file.
 	Unchanged bool `cbor:"841,keyasint,omitempty" json:"unchanged,omitempty"`
 	// Fetched is set if the owner has downloaded everything that the job wrote, and the files have
-	// not changed since. Older hosts never set it.
+	// not changed since.
 	Fetched bool `cbor:"842,keyasint,omitempty" json:"fetched,omitempty"`
 }
 
@@ -140,7 +140,7 @@ type ProtectedResults struct {
 const (
 	ResultsCounted = "counted"
 	ResultsDeleted = "deleted"
-	ResultsUnknown = "unknown" // the job has not run, or its host is unreachable or too old
+	ResultsUnknown = "unknown" // the job has not run, or its host is unreachable
 )
 
 // HostResultsFrame returns the frame with the size of the results of a job.
@@ -209,7 +209,6 @@ type Save struct {
 
 // Codes of errors about results.
 const (
-	CodeNoResults       = "no_results"        // 409: the job has no directory, or was submitted with no_results
 	CodeSourceGone      = "source_gone"       // 409: the earlier job's results no longer exist, or cannot be used
 	CodeUploadNotWanted = "upload_not_wanted" // 409: the upload is not from the job's latest run, or is not needed
 	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; list its results again

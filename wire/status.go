@@ -58,7 +58,7 @@ type Problem struct {
 	// Subject distinguishes problems with the same code, such as one for each disk. It does not change
 	// while the problem lasts. It is omitted if Controller, Peer, Host or Service already do so.
 	Subject string `json:"subject,omitempty"`
-	// Hosts are all hosts that have the problem. Versions up to 0.9.0 report only Host.
+	// Hosts are all hosts that have the problem.
 	Hosts model.HostList `json:"hosts,omitempty"`
 	// Cause is why Devices are out of service or suspect, or the processes that use them outside rc. It is
 	// for display, and equal for devices with the same fault.

@@ -155,21 +155,6 @@ func KindOf(data []byte) Kind {
 	return Kind(h.Kind)
 }
 
-// MayHaveArray reports whether an encoded command may submit or kill an array with a template. It
-// does not decode the jobs of a submit.
-func MayHaveArray(data []byte) bool {
-	h, raw, _ := codec.Open(data)
-	if Kind(h.Kind) != KindJobEnqueue {
-		return Kind(h.Kind) == KindJobKill
-	}
-	var f struct {
-		Body struct {
-			Each codec.RawMessage `cbor:"2,keyasint"` // as in JobEnqueue
-		} `cbor:"2,keyasint"` // as in frame
-	}
-	return codec.UnmarshalKnown(raw, &f) == nil && len(f.Body.Each) > 0
-}
-
 // Decode decodes a command. Errors wrap ErrUndecodable or, for a mandatory kind that this build
 // does not support, ErrUnknownKind.
 func Decode(data []byte) (Command, error) {

@@ -26,16 +26,11 @@ type Failover struct {
 	LeaderlessMS int64 `cbor:"3,keyasint"`
 }
 
-// Clause returns the words that follow "controller c2 became leader", or "" for nil.
+// ClauseParts returns the words that follow "controller c2 became leader" in two parts: the cause of the
+// failover, and the rest. Both are "" for nil.
 //
 // A controller that has just started has not seen the outage begin. For that case, lastLeader is the leader of
 // the previous epoch, and idleMS the time since its last entry. Both are zero if they are not known.
-func (f *Failover) Clause(lastLeader string, idleMS int64) string {
-	headline, details := f.ClauseParts(lastLeader, idleMS)
-	return headline + details
-}
-
-// ClauseParts returns Clause in two parts: the cause of the failover, and the rest.
 func (f *Failover) ClauseParts(lastLeader string, idleMS int64) (headline, details string) {
 	if f == nil {
 		return "", ""

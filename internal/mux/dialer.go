@@ -101,7 +101,7 @@ func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 			return fmt.Errorf("%w: %w: %w", ErrOtherCluster, ErrUnauthorized, err)
 		}
 		return fmt.Errorf("%w: %w", ErrUnauthorized, err)
-	} else if (kind == Watch || kind == Admin) && isAlert(err) {
+	} else if kind == Admin && isAlert(err) {
 		return fmt.Errorf("handshake: %w: %w", ErrUnknownType, err)
 	} else if err != nil {
 		return fmt.Errorf("handshake: %w", err)

@@ -228,6 +228,13 @@ func (l *lab) Decisions() *api.Decisions { return &l.decisions }
 func (l *lab) Attached(string) bool      { return true }
 func (l *lab) Copied(*model.Job) int64   { return 0 }
 
+func (l *lab) Removed() bool                            { return false }
+func (l *lab) Replaying() (string, *wire.Replay)        { return "", nil }
+func (l *lab) DiskWarning(string) string                { return "" }
+func (l *lab) SilentMembers() ([]string, time.Duration) { return nil, time.Minute }
+
+func (l *lab) GPULoads(context.Context, []string) map[string]map[string]wire.GPULoad { return nil }
+
 func (l *lab) BackupHeader() fsm.BackupHeader { return fsm.BackupHeader{Cluster: "lab"} }
 
 // Attach responds with the use of the GPUs of a job.

@@ -7,7 +7,7 @@ import (
 	"rcd/wire"
 )
 
-// Storage implements api.StorageBackend. The first host is low on disk space, the second has a
+// Storage implements api.Backend. The first host is low on disk space, the second has a
 // network share that does not respond, and the last one has sent no report.
 func (l *lab) Storage(context.Context, []string) map[string]*wire.StorageReport {
 	const gigabyte = int64(1e9)

@@ -271,7 +271,7 @@ func (h *Host) Jobs() []wire.ReportedJob {
 	return h.reported()
 }
 
-// OutputLengths implements session.OutputHandler.
+// OutputLengths implements session.Handler.
 func (h *Host) OutputLengths() (all []wire.OutputLength) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -530,3 +530,11 @@ func (s *hostSource) Next(ctx context.Context) (relay.Record, error) {
 		}
 	}
 }
+
+// The next methods of session.Handler concern files and GPUs, which a Host does not have.
+
+func (h *Host) Directories(wire.Directories)      {}
+func (h *Host) SetUptime(int64)                   {}
+func (h *Host) LowDisk() *wire.LowDisk            { return nil }
+func (h *Host) Storage() *wire.StorageReport      { return nil }
+func (h *Host) GPULoads() map[string]wire.GPULoad { return nil }

@@ -47,7 +47,7 @@ func (h *Host) OpenRequests() int {
 	return h.program.open
 }
 
-// Services implements session.ServiceReporter.
+// Services implements session.Handler.
 func (h *Host) Services() (ready []model.ServiceReport) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -67,7 +67,7 @@ func (h *Host) SetUnready(reports ...wire.UnreadyJob) {
 	h.program.unready = reports
 }
 
-// Unready implements session.ServiceWatcher. Like an agent, it depends on the feature level.
+// Unready implements session.Handler. Like an agent, it depends on the feature level.
 func (h *Host) Unready() []wire.UnreadyJob {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -77,14 +77,14 @@ func (h *Host) Unready() []wire.UnreadyJob {
 	return h.program.unready
 }
 
-// SetFeatureLevel implements session.ServiceWatcher.
+// SetFeatureLevel implements session.Handler.
 func (h *Host) SetFeatureLevel(level uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.program.level = level
 }
 
-// AdmitRequest implements session.ServiceHandler.
+// AdmitRequest implements session.Handler.
 func (h *Host) AdmitRequest(_ context.Context, job model.JobRef, probe bool) (session.AdmittedRequest, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -104,6 +104,7 @@ type admitted struct {
 func (a admitted) Dial(ctx context.Context) (net.Conn, error) { return a.dial(ctx) }
 
 func (a admitted) Responding() {}
+func (a admitted) Responded()  {}
 
 func (a admitted) Used() {
 	a.host.mu.Lock()

@@ -52,8 +52,6 @@ type checker struct {
 	programs   map[model.JobRef]*run // that have started in a directory
 	counted    []*run                // those whose start an entry has recorded
 	histories  map[uint64]*history   // by job
-	oldAgents  map[string]bool       // hosts whose registered agent does not know results
-	protocols  map[string]int        // of the registered agents
 	listedAt   map[string]uint64     // the index of the last keep list of a host that was checked
 	lastOldJob uint64                // the last one submitted below the level of results
 
@@ -71,8 +69,8 @@ func newChecker(w *World) *checker {
 		returns: map[string][]int64{}, wroteOff: map[string]int64{}, registered: map[string]int64{}, selectors: map[string]selector.Selector{},
 		preemptAfter: 10 * time.Minute, maxKeepS: 30 * 60, placed: map[uint64]placement{}, stopped: map[uint64]bool{},
 		retries: map[uint64]uint32{}, endBy: map[uint64]int64{}, correctBy: map[string]int64{},
-		programs: map[model.JobRef]*run{}, histories: map[uint64]*history{}, oldAgents: map[string]bool{}, listedAt: map[string]uint64{},
-		protocols: map[string]int{}, rules: rules{teams: map[string]team{}, max: map[string]int64{}}, commonLeases: map[uint64]uint64{},
+		programs: map[model.JobRef]*run{}, histories: map[uint64]*history{}, listedAt: map[string]uint64{},
+		rules: rules{teams: map[string]team{}, max: map[string]int64{}}, commonLeases: map[uint64]uint64{},
 		presumed: map[uint64]*presumedRun{},
 	}
 }

@@ -91,7 +91,7 @@ func (h *host) prepare(j *job, o wire.Order) (took time.Duration, ok bool) {
 	if !h.w.followsResults() || o.Start.Kind != model.KindJob || !o.Start.HasDirectory() {
 		return 0, true
 	}
-	order, follows := wire.DirectoryOrder{Number: j.key.Job, Reuse: true}, o.Start.Workdir != nil && !h.old
+	order, follows := wire.DirectoryOrder{Number: j.key.Job, Reuse: true}, o.Start.Workdir != nil
 	if follows {
 		order = *o.Start.Workdir
 	}
@@ -118,7 +118,7 @@ func (h *host) prepare(j *job, o wire.Order) (took time.Duration, ok bool) {
 		}
 	}
 	d.lease, d.protectedTo = j.key.Lease, max(d.protectedTo, o.Index)
-	j.work = &run{JobRef: j.key, host: h, dir: d, prepared: prepared, old: h.old, follows: follows, fetches: h.serves(), paths: o.Start.Results}
+	j.work = &run{JobRef: j.key, host: h, dir: d, prepared: prepared, follows: follows, paths: o.Start.Results}
 	view := h.w.checker.last
 	if row := view.Job(j.key.Job); row != nil && row.Hosts > 1 && row.Lease == j.key.Lease && h.serves() {
 		j.together = view.Ranks(row)
@@ -152,8 +152,6 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 			ref := model.JobRef{Job: number, Lease: part.Lease}
 			got, of := files(nil), h.w.checker.programs[ref]
 			switch {
-			case part.Host != "" && !h.serves():
-				return false
 			case part.Host != "":
 				var cause model.Unsaved
 				if got, cause = h.fetch(ref, part); cause != 0 {
@@ -234,16 +232,13 @@ func (r *run) started() (directory string, prepared *model.Prepared) {
 	if r == nil || r.got == nil {
 		return "", nil
 	}
-	if !r.old {
-		prepared = new(r.prepared)
-	}
-	return "/files/" + model.JobID(r.dir.number), prepared
+	return "/files/" + model.JobID(r.dir.number), new(r.prepared)
 }
 
 // sendDirectories sends the list with each heartbeat, because the simulated network loses messages.
 func (s *session) sendDirectories() {
 	view := s.e.n.m.View()
-	if view.FeatureLevel() < command.LevelResults || s.hello.Protocol < model.ProtocolResults || view.Term() != s.e.term {
+	if view.FeatureLevel() < command.LevelResults || view.Term() != s.e.term {
 		return
 	}
 	list := rc.DirectoriesOf(view, s.h.name)
@@ -346,7 +341,7 @@ func (h *host) mayDelete(d *directory) bool {
 
 // freeDisk deletes each directory that the host may delete, as on a full disk.
 func (h *host) freeDisk() {
-	if !h.up || h.old {
+	if !h.up {
 		return
 	}
 	for _, d := range slices.Clone(h.directories) {

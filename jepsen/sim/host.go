@@ -27,9 +27,6 @@ type host struct {
 	manual bool
 	// container: the agent is the first process of its PID namespace, so its jobs end with it.
 	container bool
-	old       bool // its agent has the protocol before results
-	// storesOnly: its agent has model.ProtocolResults. downgraded: it has once replaced a newer one.
-	storesOnly, downgraded bool
 
 	devices []model.DeviceSpec
 	leftOut string        // a device that the current configuration omits, or ""
@@ -93,10 +90,6 @@ func newHost(w *World, i int) *host {
 	}
 	for range 1 + w.rng.IntN(3) {
 		h.addDevice()
-	}
-	h.old = w.followsResults() && w.rng.IntN(6) == 0
-	if w.options.served {
-		h.old, h.storesOnly = false, h.old
 	}
 	return h
 }
@@ -258,12 +251,6 @@ func (h *host) hello() wire.Hello {
 	hello := wire.Hello{
 		Protocol: wire.AgentProtocol, Host: h.name, MachineID: fmt.Sprintf("m-%s-%d", h.name, h.machine), BootID: fmt.Sprintf("boot-%d", h.boots),
 		Instance: h.instance(), Term: h.seen.Term, Index: h.seen.Index, Jobs: h.reports(), RequireManualClear: h.manual,
-	}
-	if h.old {
-		hello.Protocol = model.ProtocolResults - 1
-	}
-	if h.storesOnly {
-		hello.Protocol = model.ProtocolResults
 	}
 	for _, d := range h.devices {
 		d.Begun = h.fence.Begun[d.Name]
@@ -444,13 +431,6 @@ func (h *host) reconfigure() {
 		h.addDevice()
 	}
 	h.manual = h.manual != (rng.IntN(10) == 0)
-	if h.w.followsResults() && rng.IntN(2) == 0 { // mostly an upgrade
-		if older := rng.IntN(8) == 0; h.w.options.served {
-			h.storesOnly, h.downgraded = older, h.downgraded || older && !h.storesOnly
-		} else {
-			h.old = older
-		}
-	}
 	h.leftOut = ""
 	if rng.IntN(5) == 0 && len(h.devices) > 1 {
 		h.leftOut = oneOf(h.w, h.devices...).Name

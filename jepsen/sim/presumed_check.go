@@ -17,7 +17,7 @@ import (
 type presumedRun struct {
 	model.JobRef
 	host string
-	gone bool // its host was lost, ran an old agent, or reported that the directory does not exist
+	gone bool // its host was lost, or reported that the directory does not exist
 }
 
 // recordPresumedRuns records each presumedRun that the current log entry creates. It also marks as
@@ -41,7 +41,7 @@ func (s *step) recordPresumedRuns() {
 	}
 	for _, r := range s.presumed {
 		hostLost := !hasDevices(s.now, r.host) || s.now.Agent(r.host).WrittenOff
-		r.gone = r.gone || hostLost || s.oldAgents[r.host]
+		r.gone = r.gone || hostLost
 	}
 }
 

@@ -87,8 +87,6 @@ func (h *host) defectLabels() (labels []model.KV) {
 func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) bool {
 	o := model.Outcome{End: model.EndStartFailed, Origin: model.OriginHost, ExitCode: new(int32(-1))}
 	switch d := h.defects; {
-	case h.old:
-		return false
 	case d.full && (spec.HasDirectory() || (h.w.options.served && h.w.options.Seed%2 == 0)): // in those runs, not even a record fits
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the disk is full"
 		h.setDefects(defects{full: true, reported: true})

@@ -19,12 +19,10 @@ type run struct {
 	host     *host
 	dir      *directory
 	prepared model.Prepared
-	old      bool // its agent does not know results
 	follows  bool // its host has followed a wire.DirectoryOrder
 	tooLarge bool // its uploads fail until the faults end
 
 	paths        []string      // of its results
-	fetches      bool          // its agent has model.ProtocolServed
 	restTooLarge bool          // like tooLarge
 	unreadable   bool          // fetches of its files fail until the faults end
 	uploaded     bool          // its host has sent its final results
@@ -138,15 +136,12 @@ func (s *step) work() {
 			continue
 		}
 		switch b := c.Body.(type) {
-		case *command.AgentRegister:
-			s.protocols[b.Host] = int(b.Protocol)
 		case *command.ResultsEvict:
 			s.recordEviction(b)
 		case *command.JobStart:
 			s.recordRun(b.JobRef)
 		case *command.JobFinish:
-			// After an upgrade of the agent, the outcome of an older one looks like that of a program that has not started.
-			if b.Prepared != nil || s.oldAgents[b.Host] {
+			if b.Prepared != nil {
 				s.recordRun(b.JobRef)
 			}
 			s.recordFinish(b)
@@ -181,7 +176,7 @@ func (s *step) recordRun(ref model.JobRef) {
 		return
 	}
 	r.attempt = s.old.Job(ref.Job).Attempt + 1
-	r.served = s.old.Job(ref.Job).KeepsAll && s.protocols[r.host.name] >= model.ProtocolServed && hasDevices(s.now, r.host.name)
+	r.served = s.old.Job(ref.Job).KeepsAll && hasDevices(s.now, r.host.name)
 	s.startedAfter(r)
 	s.startTimed(s.now.Job(ref.Job), r)
 	if j := s.now.Job(ref.Job); j != nil && s.old.FeatureLevel() >= command.LevelResults {
@@ -211,14 +206,7 @@ func (s *step) recordEnds() {
 		if r.ended {
 			// The rows of devices have the protocol of a host. Unlike a real one, this one has no slots that would remain.
 			retired := !hasDevices(s.now, name)
-			r.abandoned = r.abandoned || retired || a.WrittenOff || s.oldAgents[name]
-		}
-	}
-	for _, b := range all[command.AgentRegister](s) {
-		s.oldAgents[b.Host] = b.Protocol < model.ProtocolResults
-		for _, r := range s.counted {
-			hostDowngraded := r.ended && r.host.name == b.Host && s.oldAgents[b.Host]
-			r.abandoned = r.abandoned || hostDowngraded
+			r.abandoned = r.abandoned || retired || a.WrittenOff
 		}
 	}
 }
@@ -337,14 +325,11 @@ func (r *run) hasRestOf(other *run) bool {
 	return !r.served || !other.served || r.gotInputs.has("", other.left.part(other.paths, model.PartRest))
 }
 
-// cannotBeKnown reports whether no report can show that an attempt lacks the files of the last one: an old agent
-// does not report a deleted directory, and an attempt that does not count may have made a new one.
+// cannotBeKnown reports whether no report can show that an attempt lacks the files of the last one: an attempt
+// that does not count may have made a new one.
 func (s *step) cannotBeKnown(r, last *run) bool {
 	if r.host != last.host {
 		return false
-	}
-	if r.old {
-		return true
 	}
 	return len(r.before) > 0 && !slices.Contains(r.before, last.Lease) && s.attemptAt(r.before[0]) == 0
 }

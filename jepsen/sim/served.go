@@ -14,8 +14,8 @@ import (
 
 const day = 24 * time.Hour
 
-// serves reports whether the agent serves and fetches results, in a run that can reach their feature level.
-func (h *host) serves() bool { return h.w.options.served && !h.storesOnly }
+// serves reports whether the agent serves and fetches results, as in each run that can reach their feature level.
+func (h *host) serves() bool { return h.w.options.served }
 
 // part returns a copy of the files in one part of a job with these paths of results.
 func (f files) part(results []string, part model.Part) files {
@@ -39,8 +39,6 @@ func (h *host) fetch(of model.JobRef, part model.LayerPart) (files, model.Unsave
 	switch {
 	case from != h && (from.session == nil || h.w.chance(5)):
 		return nil, model.UnsavedHostAway
-	case !from.serves():
-		return nil, model.UnsavedOldHost
 	case d == nil || d.madeBy > part.Lease:
 		return nil, model.UnsavedDeleted
 	case r != nil && r.unreadable && !h.w.faultFree:
@@ -67,7 +65,7 @@ func (h *host) failFetch(j *job) {
 // orderTogether lets the ranks of a job that fetches files get their orders at once.
 func (s *session) orderTogether(desired []rc.Desired) {
 	for i, d := range desired {
-		if len(d.FetchesWith) > 0 && s.hello.Protocol >= model.ProtocolServed && s.h.serves() {
+		if len(d.FetchesWith) > 0 && s.h.serves() {
 			desired[i].Waiting = false
 		}
 	}
@@ -86,7 +84,7 @@ func (h *host) awaitsRanks(j *job) bool {
 			return true
 		}
 		p := h.w.checker.process(rank)
-		return (p == nil || p.work == nil) && h.w.hostNamed(rank.Host).serves()
+		return p == nil || p.work == nil
 	})
 }
 

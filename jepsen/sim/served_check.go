@@ -20,7 +20,7 @@ type servedRun struct {
 	reported   bool // its host has reported its end before the lease table gave it up
 	restStored bool
 	wasSilent  bool // its host has been silent since its end
-	// unservable: its host was retired or downgraded, or has reported that it cannot read the files.
+	// unservable: its host was retired, or has reported that it cannot read the files.
 	unservable bool
 	// dueRequest is the rc save whose paths are stored, and whose rest is not reported yet; 0: none.
 	dueRequest uint32
@@ -102,7 +102,7 @@ func (s *step) recordHosts() {
 		a := s.now.Agent(r.host.name)
 		unreachableAfterEnd := r.ended && a != nil && a.Silent
 		r.wasSilent = r.wasSilent || unreachableAfterEnd
-		if r.served = s.protocols[r.host.name] >= model.ProtocolServed; !r.served || !hasDevices(s.now, r.host.name) {
+		if !hasDevices(s.now, r.host.name) {
 			r.unservable, r.abandoned = true, true
 		}
 	}
@@ -172,7 +172,6 @@ func (s *step) startedWithout(j *model.Job, r, earlier *run) {
 	switch {
 	case !s.hostHas(earlier), s.historyOf(j.Number).dropped:
 	case r.prepared.Lost, s.historyOf(earlier.Job).lostBundle:
-	case r.host.downgraded && !r.fetches: // perhaps since the job has got it
 	case j.Hosts > 1 && r.prepared.Reused: // only this directory has all files of this rank
 	case s.waitedBeforeRetry(j, earlier):
 	case !earlier.wasSilent || !s.mayGiveUp(j):

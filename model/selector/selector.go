@@ -103,10 +103,7 @@ type Value struct{ operand operand }
 // NewValue parses the value of a label.
 func NewValue(text string) *Value { return &Value{newOperand(text)} }
 
-// Terms returns the conditions of the selector. The caller must not modify the slice.
-func (s Selector) Terms() []Term { return s.terms }
-
-// Conditions returns all that a device must match: Terms, and that it is no slot, unless a term is about
+// Conditions returns all that a device must match: the terms, and that it is no slot, unless a term is about
 // slots. The caller must not modify the slice.
 func (s Selector) Conditions() []Term { return s.all }
 

@@ -17,7 +17,7 @@ const maxText = 200
 // holdsOrder is the order of wire.Disk.Holds.
 var holdsOrder = []string{wire.HoldsResults, wire.HoldsEnvironments, wire.HoldsLogs, wire.HoldsVolumes, wire.HoldsContainers}
 
-// Report implements session.StorageHandler.
+// Report implements session.Handler.
 func (r *Reporter) Report() *wire.StorageReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -103,7 +103,7 @@ func New(ctx context.Context, host Host, dataDir string) *Monitor {
 }
 
 // Source returns the label of hosts that can run jobs in containers. It disappears while the engine does
-// not respond, which also controllers of earlier builds understand.
+// not respond.
 func (m *Monitor) Source() facts.Source {
 	return facts.Source{Name: "container engine", Every: time.Second, Timeout: engineTimeout + time.Second, Detect: func(ctx context.Context) (facts.Labels, error) {
 		m.mu.Lock()

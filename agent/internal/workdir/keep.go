@@ -122,7 +122,7 @@ func (d *Dirs) informed() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch {
-	case k.list.At.IsZero(): // the cluster is too old to send lists
+	case k.list.At.IsZero(): // no leader has ever sent a list
 		return true
 	case silence > staleAfter, k.index == 0 && k.list.follows(table):
 		return false
@@ -146,8 +146,7 @@ func (d *Dirs) Acked(number, index uint64) {
 	}
 }
 
-// follows reports whether the list came from lease table t. If not, t's leader may be too old to
-// send lists.
+// follows reports whether the list came from lease table t.
 func (l *keepList) follows(t Table) bool { return !l.At.IsZero() && l.Table == t }
 
 // SaveList persists the keep list if it has changed. The call can be delayed, because a restarted

@@ -23,9 +23,6 @@ const (
 
 // missingPaths returns the wanted paths at which the loaded layers have no file, or nil.
 func (p *plan) missingPaths(ctx context.Context, layers []model.Layer) *model.MissingPaths {
-	if slices.ContainsFunc(layers, func(l model.Layer) bool { return !l.Own && l.From == "" }) { // older controllers do not set From
-		return nil
-	}
 	searching, cancel := context.WithTimeout(ctx, nearestTimeout)
 	defer cancel()
 	var missing model.MissingPaths

@@ -41,7 +41,7 @@ type CopyRequest struct {
 	Whole bool
 	// InBody lets the controller stream the logs in the response body instead of upgrading the
 	// connection, so that the connection can be reused. The reader must not pause for long (see
-	// relay.SendBody). Older controllers ignore this field.
+	// relay.SendBody).
 	InBody bool
 }
 
@@ -162,20 +162,17 @@ func (c *Client) dialCopy(ctx context.Context, nodeID string, want CopyRequest) 
 // openCopy requests a stream on a pooled connection. The stream lasts until ctx ends, and cancel
 // must be the function that cancels ctx.
 func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, want CopyRequest) (relay.Conn, error) {
-	var conn net.Conn
 	var waits atomic.Bool
 	defer waits.Store(false)
 	trace := &httptrace.ClientTrace{
 		GetConn: func(string) { waits.Store(true) }, // called again if an idle connection was dead
-		GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn; waits.Store(false) },
+		GotConn: func(httptrace.GotConnInfo) { waits.Store(false) },
 	}
 	ctx = httptrace.WithClientTrace(context.WithValue(ctx, waitsKey{}, &waits), trace)
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, want.url(), nil)
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("Connection", "Upgrade") // for a controller that ignores InBody
-	r.Header.Set("Upgrade", relay.UpgradeProtocol)
 	resp, err := p.copies.RoundTrip(r)
 	if err != nil {
 		if !errors.Is(err, context.Canceled) {
@@ -183,11 +180,7 @@ func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, wan
 		}
 		return nil, err
 	}
-	switch resp.StatusCode {
-	case http.StatusSwitchingProtocols:
-		cancel(nil) // the connection no longer belongs to the request
-		return upgraded{conn, resp.Body}, nil
-	case http.StatusOK:
+	if resp.StatusCode == http.StatusOK {
 		return newBodyConn(resp.Body, cancel), nil
 	}
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxPeerBody)) // lets the connection be reused
@@ -222,15 +215,6 @@ func limitDials(dial dialFunc) dialFunc {
 		}
 	}
 }
-
-// upgraded is a connection after a 101 Switching Protocols response. It reads from in, which
-// includes any bytes that were buffered along with the response.
-type upgraded struct {
-	net.Conn
-	in io.Reader
-}
-
-func (u upgraded) Read(p []byte) (int, error) { return u.in.Read(p) }
 
 // bodyConn adapts an HTTP response body to relay.Conn. It discards writes, because the receiver of
 // a log stream writes nothing but acknowledgments. A read deadline applies to a single Read.

@@ -16,6 +16,9 @@ type Internal interface {
 	// Peer describes this controller, as in /v1/raft/peers.
 	Peer() wire.RaftPeer
 
+	// LinkedPeers returns the members as this controller reaches them now, without the help of others.
+	LinkedPeers(ctx context.Context) []wire.RaftPeer
+
 	// DigestAt returns the hash of this controller's cluster state at a Raft log index. Controllers
 	// record these hashes periodically, and compare them to detect divergence.
 	DigestAt(index uint64) DigestAt
@@ -92,7 +95,7 @@ type Contact struct {
 // carries the data that a follower needs to answer reads without asking the leader.
 type ContactAnswer struct {
 	Clocks []PeerClock `json:"clocks"`
-	NowMS  int64       `json:"now_ms,omitempty"` // the cluster's clock, Unix milliseconds; 0 from older leaders
+	NowMS  int64       `json:"now_ms,omitempty"` // the cluster's clock, Unix milliseconds
 	// ContactMS is the time since the last contact with each host; nil unless requested.
 	ContactMS map[string]int64 `json:"heard_ms,omitempty"`
 	// Through maps each host that cannot connect to the leader to the follower that relays its

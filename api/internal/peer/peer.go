@@ -78,11 +78,9 @@ func Register(s Server, internal Internal, nodeID string, logger *slog.Logger) {
 	s.Handle("GET "+pathPeer, func(http.ResponseWriter, *http.Request) (any, error) {
 		return internal.Peer(), nil
 	})
-	if links, ok := internal.(Links); ok {
-		s.Handle("GET "+pathLinks, func(_ http.ResponseWriter, r *http.Request) (any, error) {
-			return links.LinkedPeers(r.Context()), nil
-		})
-	}
+	s.Handle("GET "+pathLinks, func(_ http.ResponseWriter, r *http.Request) (any, error) {
+		return internal.LinkedPeers(r.Context()), nil
+	})
 	s.Handle("GET "+pathDigest, func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		index, err := strconv.ParseUint(r.URL.Query().Get("index"), 10, 64)
 		if err != nil {
@@ -200,13 +198,7 @@ func (c *Client) Peer(ctx context.Context, nodeID string) (out wire.RaftPeer, er
 	return out, err
 }
 
-// Links is what an Internal can also implement.
-type Links interface {
-	// LinkedPeers returns the members as this controller reaches them now, without the help of others.
-	LinkedPeers(ctx context.Context) []wire.RaftPeer
-}
-
-// LinkedPeers calls that method of a controller. It fails for versions up to 0.6.0.
+// LinkedPeers calls that method of a controller.
 func (c *Client) LinkedPeers(ctx context.Context, nodeID string) (out []wire.RaftPeer, err error) {
 	err = c.call(ctx, nodeID, http.MethodGet, pathLinks, nil, &out)
 	return out, err

@@ -11,9 +11,7 @@ import (
 	"rcd/internal/bundle/store"
 )
 
-var _ api.OfferBackend = (*Keeper)(nil)
-
-// Offers implements api.OfferBackend. It returns the backend to which hosts upload a finished job's
+// Offers implements api.BundleBackend. It returns the backend to which hosts upload a finished job's
 // results in advance, in case the user's next submission contains the same files.
 func (k *Keeper) Offers() api.BundleBackend { return bundleCache{k} }
 

@@ -220,7 +220,7 @@ func (f *forwarder) take(r *recipient) (sum bundle.Sum, from string, ok bool) {
 }
 
 // deliver gets one object to r. If from is set, it first asks r to copy the object from that
-// controller, which fails if r runs a version before 0.7.0 or cannot reach the controller. If from
+// controller, which fails if r cannot reach the controller. If from
 // is empty or the copy fails, deliver sends the object itself.
 func (f *forwarder) deliver(ctx context.Context, r *recipient, sum bundle.Sum, from string) error {
 	if from != "" {

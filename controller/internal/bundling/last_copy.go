@@ -13,8 +13,6 @@ import (
 	"rcd/internal/bundle/store"
 )
 
-var _ api.LastCopyBackend = (*Keeper)(nil)
-
 // evictStep is the maximum number of bundles whose eviction one Raft command records.
 const evictStep = 1000
 
@@ -57,7 +55,7 @@ const (
 	inUse                       // an unfinished job needs it; the zero value
 )
 
-// CheckBundle implements api.LastCopyBackend. It returns nil if a quorum has the bundle on disk. It
+// CheckBundle implements api.BundleBackend. It returns nil if a quorum has the bundle on disk. It
 // marks the bundle as used, so that a concurrent eviction based on older cluster state skips it.
 func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) error {
 	key := keyOf(owner, id)
@@ -77,7 +75,7 @@ func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) e
 	return fmt.Errorf("%w; keep them on the host", api.ErrBundleMissing)
 }
 
-// BeginNeededBundle implements api.LastCopyBackend. It starts an upload that an unfinished job
+// BeginNeededBundle implements api.BundleBackend. It starts an upload that an unfinished job
 // needs. As a last resort, it makes room by evicting last copies: results that no host has.
 func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()

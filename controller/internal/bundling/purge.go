@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-// Purge implements api.PurgeBackend. It deletes an owner's stored files from all controllers,
+// Purge implements api.BundleBackend. It deletes an owner's stored files from all controllers,
 // except those that other jobs and services use.
 func (k *Keeper) Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) (left wire.Purge) {
 	// Preserve the bundles of the jobs and services in users. Report a job or service under

@@ -12,7 +12,7 @@ import (
 
 var errFewResponses = errors.New("too few controllers have responded")
 
-// MissingBundles implements api.ResultsBackend. It returns the bundles in ids of which no
+// MissingBundles implements api.BundleBackend. It returns the bundles in ids of which no
 // responding controller has a complete copy. If fewer than a quorum responded, it returns an error
 // rather than declare any bundle missing.
 func (k *Keeper) MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) (missing []bundle.Sum, err error) {

@@ -30,9 +30,7 @@ func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte)
 	return k.begin(ctx, owner, manifest, terms{share: share}, reserveFrom)
 }
 
-var _ api.SpareBackend = (*Keeper)(nil)
-
-// BeginSpareBundle implements api.SpareBackend. It starts a best-effort upload. leave is how many
+// BeginSpareBundle implements api.BundleBackend. It starts a best-effort upload. leave is how many
 // bytes must remain available for the owner's other results afterwards. The voters are asked to
 // reserve space immediately, because a voter that fetched the bundle later would evict other
 // bundles to fit it.

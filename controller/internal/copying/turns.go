@@ -50,8 +50,7 @@ func (k *Copier) Lengths() []api.CopyLength {
 }
 
 // SetLeaderLengths tells a follower how much of each job's logs the leader has. If lengths is nil,
-// as it always is from an older leader, the follower streams all logs instead of copying them in
-// rotation.
+// the follower streams all logs instead of copying them in rotation.
 func (k *Copier) SetLeaderLengths(lengths []api.CopyLength) {
 	if lengths == nil {
 		k.leaderLengths.Store(nil)
@@ -128,8 +127,8 @@ func (k *Copier) runningJobs() []runningJob {
 	return jobs
 }
 
-// dueOnLeader returns the jobs whose hosts may have log data that the leader has not copied. An
-// older agent reports no lengths, so its jobs are due once every copyTurn.
+// dueOnLeader returns the jobs whose hosts may have log data that the leader has not copied. A
+// job without a reported length is due once every copyTurn.
 func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned map[string]bool) (due []runningJob) {
 	now := time.Now()
 	for _, j := range jobs {
