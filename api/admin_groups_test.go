@@ -17,7 +17,7 @@ const visionPath = "/v1/groups/vision"
 
 func (c *cluster) allowGroups() {
 	c.t.Helper()
-	c.must(&command.MemberPut{ID: "c1", Supports: wire.LevelGroups})
+	c.must(&command.MemberPut{ID: "c1", Supports: command.LevelGroups})
 	c.must(&command.FeatureRaise{Level: command.LevelGroups})
 }
 

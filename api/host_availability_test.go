@@ -35,7 +35,7 @@ func TestAllRoutesAgreeOnDeviceAvailability(t *testing.T) {
 		for _, d := range fetchAs[[]wire.DeviceView](n, viewerToken, "GET", "/v1/devices", "") {
 			id, sent := d.Device.ID, d.Availability
 			listed.Add(sent)
-			d.Availability = "" // older controllers omit this field, so clients must be able to derive it
+			d.Availability = "" // the other fields must lead to the same value
 			if derived := wire.AvailabilityOf(&d); sent != derived || (want[id] != "" && sent != want[id]) {
 				t.Errorf("%s is listed as %s, and is %s by its other fields; want %s", id, sent, derived, want[id])
 			}

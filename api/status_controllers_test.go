@@ -68,7 +68,7 @@ func TestASlowDiskSuggestsATransferOnlyIfThatHelps(t *testing.T) {
 
 func TestTheServiceOfAnUnreachableControllerIsCheckedOnItsMachine(t *testing.T) {
 	p := failedController(wire.RaftPeer{ID: "c3", Address: "10.0.0.3:7400"}, wire.Quorum{})
-	if !strings.Contains(p.Message, "10.0.0.3:7400") || !strings.Contains(p.Message, "on that machine") || p.Title() != "controller c3 is unreachable" {
+	if !strings.Contains(p.Message, "10.0.0.3:7400") || !strings.Contains(p.Message, "on that machine") || p.Headline != "controller c3 is unreachable" {
 		t.Errorf("got %+v, want the address and where to run the command", p)
 	}
 }

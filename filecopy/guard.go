@@ -30,8 +30,7 @@ type Arrival struct {
 	Size     int64     // files only
 	Modified time.Time // files only
 	Target   string    // symlinks only
-	// Unchanged is set if the job started with this file and did not modify it. Older hosts never
-	// set it.
+	// Unchanged is set if the job started with this file and did not modify it.
 	Unchanged bool
 	// Path is the slash-separated path relative to the source.
 	Path string

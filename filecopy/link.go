@@ -25,19 +25,16 @@ var (
 	ErrTarget = errors.New("the destination cannot be replaced")
 	// ErrSilent means that nothing was transferred for Options.Silence.
 	ErrSilent = errors.New("no data was transferred")
-	// ErrOldHost means that the other side is too old for an option of Pull.
-	ErrOldHost = errors.New("rcd on the host is too old")
 	// ErrOutsideLink: see Options.ConfineLinks.
 	ErrOutsideLink = errors.New("a link leads out of the destination")
 )
 
 // RemoteError is a failure on the other side. It matches ErrNotFound, ErrDeleted and ErrTarget.
 type RemoteError struct {
-	Text     string
-	code     code
-	revision uint
-	deleted  bool
-	movedTo  HostList
+	Text    string
+	code    code
+	deleted bool
+	movedTo HostList
 }
 
 // Error returns the text of the other side, without control characters.
@@ -208,7 +205,7 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 		if err == nil && k == kindFail {
 			var f failure
 			if err = decode(body, &f); err == nil {
-				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision, deleted: f.Deleted, movedTo: hostListOf(f.MovedTo)}
+				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, deleted: f.Deleted, movedTo: hostListOf(f.MovedTo)}
 			}
 		}
 		switch {

@@ -11,7 +11,8 @@ import (
 // version is the version of the protocol.
 const version = 1
 
-// revision counts the additions to the protocol that the other side may have to know about.
+// revision counts the additions to the protocol. Only clients up to 0.10.0 read it: without it, they
+// would take a host for an old one.
 const revision = 6
 
 // kind is the type of a message.
@@ -77,7 +78,7 @@ type request struct {
 	// Parts makes opPull read a volume, whose Dir is Path.
 	Parts *VolumeParts `cbor:"20,keyasint,omitempty"`
 
-	// The fields below are those of Options, for opPull. Hosts with revision 0 reject them.
+	// The fields below are those of Options, for opPull.
 	More        [][]byte `cbor:"6,keyasint,omitempty"`
 	Patterns    bool     `cbor:"7,keyasint,omitempty"`
 	FollowLinks bool     `cbor:"8,keyasint,omitempty"`
@@ -89,7 +90,7 @@ type request struct {
 type linkState uint8
 
 const (
-	linkUnknown linkState = iota // the sender has revision 0
+	linkUnknown linkState = iota // an old client does not check its links
 	linkWorks
 	linkBroken
 )
@@ -118,7 +119,7 @@ type entry struct {
 	// the directory exists only in the list, and contains the sources.
 	Name    []byte `cbor:"9,keyasint,omitempty"`
 	Several bool   `cbor:"10,keyasint,omitempty"`
-	// Unchanged: the job has started with this entry, and has not changed it. Older hosts never set it.
+	// Unchanged: the job has started with this entry, and has not changed it.
 	Unchanged bool `cbor:"11,keyasint,omitempty"`
 	// Top is set in the first entry, for request.Parts.
 	Top *volumeTop `cbor:"20,keyasint,omitempty"`

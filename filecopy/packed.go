@@ -10,7 +10,7 @@ import (
 )
 
 // acceptsPacked is the kindAlive payload with which a receiver advertises support for compressed
-// (kindPacked) messages. Older senders ignore this payload, but would reject a new request field.
+// (kindPacked) messages.
 const acceptsPacked = "zstd"
 
 // inProcess is a connection to a goroutine of this process.

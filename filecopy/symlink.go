@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 )
@@ -39,15 +38,8 @@ func (r *receiver) checkLinks(d *done) {
 // countLinks fills in the result's symlink counts and chooses an example link.
 func (r *Result) countLinks(list []entry, d done) {
 	for i := range list {
-		if !list[i].isOutside() {
-			continue
-		}
-		r.OutsideLinks++
-		// Older receivers do not check symlinks, so assume that these relative links are broken.
-		if d.Revision == 0 && !path.IsAbs(string(list[i].Target)) {
-			if d.Broken++; d.Broken == 1 {
-				d.Example = i
-			}
+		if list[i].isOutside() {
+			r.OutsideLinks++
 		}
 	}
 	example := slices.IndexFunc(list, func(e entry) bool { return e.isOutside() })

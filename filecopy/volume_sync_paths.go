@@ -16,9 +16,6 @@ import (
 // replaces the selected paths. The volume has a manifest only while such a sync is unfinished. Its
 // records list the paths that may contain a mix of old and new files.
 
-// revisionPathSync is the first protocol revision that supports SyncOptions.Only.
-const revisionPathSync = 6
-
 // SyncPaths selects the parts of an output volume that a sync replaces. All paths are clean and
 // relative to the volume. The source must contain only these paths, their contents and their parents.
 type SyncPaths struct {

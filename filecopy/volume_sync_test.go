@@ -207,22 +207,11 @@ func TestASyncMeasuresTheDataThatItDiscards(t *testing.T) {
 			v := seedForSync(t, true)
 			v.script(v.local, "truncate -s 9000 big")
 			v.sync("first", SyncOptions{})
-			ours := filepath.Join(t.TempDir(), "manifest")
-			must(t, v.source("first").WriteManifest(ours))
 			v.script(v.local, c.local)
 			v.script(v.host, c.job)
-			plan := v.preview("first", c.how)
-			estimate, err := v.source("first").EstimatePlan(plan, treeOf(t, v.host), ours, c.how)
-			must(t, err)
-			for _, got := range []*SyncLoss{plan.Loss, estimate.Loss} {
-				if got.Total != 9006 || got.Deleted != c.deleted || got.Shrunk != c.shrunk || got.TruncatedBy != c.truncated {
-					t.Errorf("got %+v, want %+v of 9006 bytes", got, c)
-				}
-			}
-			blind, err := v.source("first").EstimatePlan(plan, treeOf(t, v.host), ours+".lost", c.how)
-			must(t, err)
-			if blind.Loss.Deleted < c.deleted || blind.Loss.Shrunk < c.shrunk {
-				t.Errorf("without the client's manifest, got %+v, want at least %+v", blind.Loss, c)
+			got := v.preview("first", c.how).Loss
+			if got.Total != 9006 || got.Deleted != c.deleted || got.Shrunk != c.shrunk || got.TruncatedBy != c.truncated {
+				t.Errorf("got %+v, want %+v of 9006 bytes", got, c)
 			}
 		})
 	}

@@ -34,7 +34,7 @@ type alertLine struct {
 // titleOf returns a problem's title. It capitalizes the first word, unless that word may be a name
 // such as a host's.
 func titleOf(p wire.Problem) string {
-	title := cmp.Or(p.Title(), p.Code)
+	title := cmp.Or(p.Headline, p.Code)
 	word, _, _ := strings.Cut(title, " ")
 	isWord := word != "" && !strings.ContainsFunc(word, func(r rune) bool { return r < 'a' || r > 'z' })
 	if p.Headline == "" || !isWord || slices.Contains(p.Hosts.Names(), word) {

@@ -5,10 +5,6 @@ import (
 	"time"
 )
 
-// LevelGroups is the first cluster feature level that supports groups (teams that own hosts) and
-// hard limits on a user's GPUs.
-const LevelGroups = 5
-
 // Guests specifies what non-members may run on a group's hosts.
 type Guests string
 

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"rcd/model"
@@ -52,8 +51,7 @@ type Problem struct {
 	Since   *time.Time `json:"since,omitempty"`
 	Host    string     `json:"host,omitempty"`    // the host that causes it
 	Devices []string   `json:"devices,omitempty"` // IDs of the devices that cause it
-	// Headline states the condition in a few words, such as "controller c3 is unreachable". Versions
-	// up to 0.9.0 report none, so use Title to display it.
+	// Headline states the condition in a few words, such as "controller c3 is unreachable".
 	Headline string `json:"title,omitempty"`
 	// Subject distinguishes problems with the same code, such as one for each disk. It does not change
 	// while the problem lasts. It is omitted if Controller, Peer, Host or Service already do so.
@@ -92,27 +90,6 @@ type Problem struct {
 type Alternative struct {
 	When    string `json:"when"` // such as "Only if c3 is permanently lost"
 	Command string `json:"command"`
-}
-
-// Title returns Headline or, for a problem from an older controller, the first clause of the message
-// without remarks in parentheses. It is for display only.
-func (p Problem) Title() string {
-	if p.Headline != "" {
-		return p.Headline
-	}
-	title := p.Message
-	for {
-		before, rest, _ := strings.Cut(title, " (")
-		_, after, closed := strings.Cut(rest, ")")
-		if !closed {
-			break
-		}
-		title = before + after
-	}
-	for _, end := range []string{": ", "; ", ". ", ", so ", ", probably "} {
-		title, _, _ = strings.Cut(title, end)
-	}
-	return title
 }
 
 // OwnProblems returns the problems that are not part of another one.

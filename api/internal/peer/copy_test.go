@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-func TestCopyWorksWithAControllerThatIgnoresInBody(t *testing.T) {
+func TestACopyArrivesInTheResponseBody(t *testing.T) {
 	const output = "result\n"
 	source := relay.NewConduit(0)
 	for _, record := range []relay.Record{relay.Data{Stream: wire.StreamStdout, Bytes: []byte(output)}, relay.End{Length: int64(len(output))}} {
@@ -19,14 +19,12 @@ func TestCopyWorksWithAControllerThatIgnoresInBody(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if conn, err := relay.Upgrade(w, r); err == nil {
-			_ = relay.Send(r.Context(), conn, 0, source, relay.SendOptions{})
-		}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = relay.SendBody(r.Context(), w, 0, source)
 	}))
-	defer older.Close()
+	defer server.Close()
 	c := NewClient(func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", older.Listener.Addr().String())
+		return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
 	})
 	defer c.Close()
 	conn, err := c.Copy(t.Context(), "c1", CopyRequest{Job: 1, Lease: 1, InBody: true})

@@ -17,7 +17,7 @@ func ClusterLine(s *wire.Status) string {
 	if len(serious) == 0 {
 		return string(s.Health) + ": no serious problems"
 	}
-	text := fmt.Sprintf("%s: %s", s.Health, serious[0].Title())
+	text := fmt.Sprintf("%s: %s", s.Health, serious[0].Headline)
 	if others := len(serious) - 1; others > 0 {
 		text += " (and " + textfmt.Count(others, "other problem") + ")"
 	}

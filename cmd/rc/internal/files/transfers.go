@@ -57,9 +57,7 @@ func (t *Transfers) list(ctx context.Context, c *client.Client, rank *wire.Job, 
 	if err != nil {
 		return job.Explain(ctx, err)
 	}
-	if listing != nil {
-		t.put(rank, openListing{job, listing})
-	}
+	t.put(rank, openListing{job, listing})
 	return nil
 }
 
