@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/internal/version"
 	"rcd/wire"
 )
 
@@ -70,5 +71,17 @@ func TestTheServiceOfAnUnreachableControllerIsCheckedOnItsMachine(t *testing.T) 
 	p := failedController(wire.RaftPeer{ID: "c3", Address: "10.0.0.3:7400"}, wire.Quorum{})
 	if !strings.Contains(p.Message, "10.0.0.3:7400") || !strings.Contains(p.Message, "on that machine") || p.Headline != "controller c3 is unreachable" {
 		t.Errorf("got %+v, want the address and where to run the command", p)
+	}
+}
+
+func TestARefusedControllerIsReportedWithItsVersionAndTheStep(t *testing.T) {
+	peers := []wire.RaftPeer{{ID: "c1", Voter: true, Reachable: true, Self: true}, {ID: "c2", Voter: true, TooOld: true, Build: "0.9.0"}}
+	for _, text := range []string{
+		controllerProblems(peers, wire.QuorumOf(peers, ""))[0].Message,
+		new(server).missingQuorum(peers, "load the cluster state").Error(),
+	} {
+		if !strings.Contains(text, "0.9.0") || !strings.Contains(text, version.UpgradeStep) {
+			t.Errorf("got %q, want the version and the step", text)
+		}
 	}
 }

@@ -32,6 +32,9 @@ func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 			if want.refusal.Code != "" {
 				n.refusals = map[string]HostRefusal{"a": want.refusal, n.id: want.refusal}
 			}
+			for _, h := range decode[[]wire.Host](t, n.ask("GET", "/v1/hosts", "", 200)) {
+				wantSame(t, h.Refusal, n.refusals[h.Name].Message)
+			}
 			for _, p := range wantStatus(t, n, wire.Degraded, wire.ProblemHostSilent, wire.ProblemHostSilent).Problems {
 				retires := want.retires && p.Host != n.id
 				if !strings.Contains(p.Message, want.text) || strings.Contains(p.Message+p.Command, "retire") || (len(p.Alternatives) == 1) != retires {

@@ -35,15 +35,10 @@ type idleEnd struct {
 	waiting uint64 // the queued job that gets a device of it
 }
 
-// IdleReports returns those of the reports that a sweep must contain, because they change the lease table at
-// an uptime. reports is sorted by job. mayEnd: the holdoff is over.
-func (v *View) IdleReports(reports []model.IdleJob, uptimeMS int64, mayEnd bool) []model.IdleJob {
-	worth, _ := v.IdleAndUnusedReports(reports, nil, uptimeMS, mayEnd)
-	return worth
-}
 
-// IdleAndUnusedReports is IdleReports, and also returns the reports about services that go to sleep. One queued job
-// can need devices of both sorts.
+// IdleAndUnusedReports returns the reports that a sweep must contain, because they change the lease table at an
+// uptime: those about idle jobs, and those about services that go to sleep. One queued job can need devices of
+// both sorts. reports is sorted by job. mayEnd: the holdoff is over.
 func (v *View) IdleAndUnusedReports(reports []model.IdleJob, services []model.ServiceReport, uptimeMS int64, mayEnd bool) ([]model.IdleJob, []model.ServiceReport) {
 	changes := v.idleChanges(reports, services, uptimeMS, mayEnd)
 	var concerned []uint64 // the first job of each submit

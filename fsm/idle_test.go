@@ -33,7 +33,7 @@ func (l *log) reportIdle(idleMS int64, jobs ...*model.Job) (ended []uint64) {
 	}
 	slices.SortFunc(reports, func(a, b model.IdleJob) int { return cmp.Compare(a.Job, b.Job) })
 	v := l.m.View()
-	worth := v.IdleReports(reports, v.UptimeMS(), true)
+	worth, _ := v.IdleAndUnusedReports(reports, nil, v.UptimeMS(), true)
 	if worth == nil {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (l *log) reportIdle(idleMS int64, jobs ...*model.Job) (ended []uint64) {
 			ended = append(ended, e.Job)
 		}
 	}
-	if again := l.m.View().IdleReports(reports, v.UptimeMS(), true); again != nil {
+	if again, _ := l.m.View().IdleAndUnusedReports(reports, nil, v.UptimeMS(), true); again != nil {
 		l.tb.Errorf("%+v is reported again", again)
 	}
 	return ended

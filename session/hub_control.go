@@ -123,7 +123,7 @@ func (h *Hub) ServeControl(ctx context.Context, conn net.Conn, peerHost string) 
 	case !hostAllowed(peerHost, hello.Host):
 		return s.refuse(&Refusal{RefusedHost, fmt.Sprintf("the connection was authenticated for host %q, but the agent reports host %q; configure the same host name for both", peerHost, hello.Host)})
 	case hello.Protocol < wire.MinAgentProtocol:
-		return s.refuse(&Refusal{RefusedProtocol, fmt.Sprintf("version %s (agent protocol %d) is too old; install %s or later on the host and restart the agent, which does not stop its jobs",
+		return s.refuse(&Refusal{RefusedProtocol, fmt.Sprintf("version %s (agent protocol %d) is too old; upgrade the agent to %s or later, which does not stop its jobs",
 			textfmt.ShellWord(hello.Version[:min(len(hello.Version), maxVersion)]), hello.Protocol, version.Previous)})
 	}
 	h.recordContact(s, nil)

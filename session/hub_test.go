@@ -6,11 +6,13 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -66,12 +68,16 @@ func TestInvalidHellosAreRejectedWithAMessage(t *testing.T) {
 					t.Fatal(err)
 				}
 				m := &messages{conn: stream}
-				if err := m.send(wire.AgentMessage{Hello: &wire.Hello{Protocol: tt.protocol, Host: tt.host}}); err != nil {
+				if err := m.send(wire.AgentMessage{Hello: &wire.Hello{Protocol: tt.protocol, Host: tt.host, Version: "0.9.0"}}); err != nil {
 					t.Fatal(err)
 				}
 				msg, err := m.receive(time.Second)
 				if err != nil || msg.Refused == nil || msg.Refused.Code != tt.code || msg.Refused.Message == "" {
-					t.Errorf("got %+v, %v; want refusal %s", msg.Refused, err, tt.code)
+					t.Fatalf("got %+v, %v; want refusal %s", msg.Refused, err, tt.code)
+				}
+				namesVersions := strings.Contains(msg.Refused.Message, "0.9.0") && strings.Contains(msg.Refused.Message, version.Previous)
+				if tt.code == RefusedProtocol && !namesVersions {
+					t.Errorf("got %q, want the agent's version and the one to install", msg.Refused.Message)
 				}
 			})
 		})

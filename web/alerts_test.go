@@ -15,14 +15,13 @@ func TestAnAlertHasATitleThatItsDetailDoesNotRepeat(t *testing.T) {
 		title   string
 		detail  []alertLine
 	}{
-		{wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{"box:gpu0"}, Message: "box:gpu0 is out of service: XID 79"},
+		{wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{"box:gpu0"}, Headline: "box:gpu0 is out of service", Message: "box:gpu0 is out of service: XID 79"},
 			"box:gpu0 is out of service", []alertLine{{Text: "XID 79"}}},
 		{wire.Problem{Headline: "controller c2 is unreachable", Message: "controller c2 is unreachable; check it:\n  one\n  two"},
 			"Controller c2 is unreachable", []alertLine{{Text: "check it:"}, {"one", true}, {"two", true}}},
 		{wire.Problem{Headline: "box is hot", Hosts: "box", Message: "box is hot, so jobs are slow"}, "box is hot", []alertLine{{Text: "jobs are slow"}}},
 		{wire.Problem{Headline: "box2's disk is full", Message: "ann uses 5 GB"}, "box2's disk is full", []alertLine{{Text: "ann uses 5 GB"}}},
-		// Problems that earlier versions stored have no headline.
-		{wire.Problem{Message: "the clocks differ (c2 +9 s), so times are wrong"}, "the clocks differ", []alertLine{{Text: "(c2 +9 s), so times are wrong"}}},
+		{wire.Problem{Headline: "the clocks differ", Message: "the clocks differ (c2 +9 s), so times are wrong"}, "The clocks differ", []alertLine{{Text: "(c2 +9 s), so times are wrong"}}},
 		{wire.Problem{Code: "fan_stopped"}, "fan_stopped", nil},
 	} {
 		title := titleOf(c.problem)

@@ -105,7 +105,7 @@ func TestTheOverviewOfAThousandDevicesIsBounded(t *testing.T) {
 	bodies := lab(125, 8, 20_000)
 	status := bodies["/v1/status"].(wire.Status)
 	for i := range 1000 {
-		status.Problems = append(status.Problems, wire.Problem{Message: fmt.Sprint("fault ", i)})
+		status.Problems = append(status.Problems, wire.Problem{Headline: fmt.Sprint("fault ", i)})
 	}
 	bodies["/v1/status"] = status
 	_, page := open(t, &fakeAPI{bodies: bodies}, false).get("/")

@@ -121,7 +121,7 @@ func lab(hosts, devices, jobs int) map[string]any {
 		"/v1/status": wire.Status{
 			Health: wire.Degraded, Node: "c1", Leader: "c1", Controllers: wire.Quorum{Voters: 3, Reachable: 3, Needed: 2}, Queued: 1,
 			Devices:  wire.DeviceCounts{Total: hosts * devices, Busy: hosts * devices},
-			Problems: []wire.Problem{{Code: "device_quarantined", Message: "box0:gpu0 is out of service: XID 79", Devices: []string{"box0:gpu0"}}},
+			Problems: []wire.Problem{{Code: "device_quarantined", Headline: "box0:gpu0 is out of service", Message: "box0:gpu0 is out of service: XID 79", Devices: []string{"box0:gpu0"}}},
 			Changes:  []wire.StatusChange{{At: *at(-time.Minute), Message: "controller c1 became leader"}},
 		},
 		"/v1/usage":                      wire.Usage{From: *at(-48 * time.Hour), To: now, By: "user", Rows: []wire.UsageRow{{Name: "ann", DeviceSeconds: 7200, Jobs: 2, DailySeconds: []int64{3600, 3600, 0}}}},

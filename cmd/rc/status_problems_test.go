@@ -20,10 +20,10 @@ func statusText(t *testing.T, health wire.Health, problems ...wire.Problem) stri
 
 func TestTheStatusHeadlineSaysWhatIsWrong(t *testing.T) {
 	gpu := func(id string) wire.Problem {
-		return wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{id}, Cause: "XID 79", Message: id + " is out of service: XID 79"}
+		return wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{id}, Cause: "XID 79", Headline: id + " is out of service", Message: id + " is out of service: XID 79"}
 	}
 	minor := wire.Problem{Code: wire.ProblemVersions, Message: "old is running a different version"}
-	unknown := wire.Problem{Code: "future", Message: "host a (rack r1) is too hot, so jobs are slow. Cool it"}
+	unknown := wire.Problem{Code: "future", Headline: "host a is too hot", Message: "host a (rack r1) is too hot, so jobs are slow. Cool it"}
 	part := wire.Problem{Code: wire.ProblemHostSilent, Message: "host b is unreachable", PartOf: "r2"}
 	for want, problems := range map[string][]wire.Problem{
 		"degraded: box:gpu0 is out of service":              {minor, gpu("box:gpu0")},

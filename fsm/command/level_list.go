@@ -32,7 +32,7 @@ const (
 	// LevelServed passes all of a job's files to later attempts. Hosts serve the files that the
 	// controllers do not store.
 	LevelServed = 5
-	// LevelGroups adds groups and hard limits. wire.LevelGroups repeats it for clients.
+	// LevelGroups adds groups and hard limits.
 	LevelGroups = 5
 
 	// Level 6 (0.6.0) adds environment builds (LevelSetup), one pipe for stdout and stderr
