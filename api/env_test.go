@@ -16,10 +16,10 @@ func envOf(submit string) string {
 	return strings.Replace(submit, "{", `{"env":{"HF_TOKEN":"`+secret+`","A":"`+secret+`"},`, 1)
 }
 
-// raw returns everything that a route sends within a second.
+// raw returns everything that a route sends within the time that it may wait for a host.
 func (n *node) raw(method, path, token, body string, headers []string) string {
 	n.cluster.t.Helper()
-	ctx, cancel := context.WithTimeout(n.cluster.t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(n.cluster.t.Context(), hostTimeout+time.Second)
 	defer cancel()
 	resp, err := n.try(ctx, method, path, token, body, headers...)
 	if err != nil {

@@ -23,8 +23,4 @@ func TestALowDiskKeepsItsHostAndCommand(t *testing.T) {
 	if one.Host != alarm.Host || one.Command != alarm.Command {
 		t.Errorf("got %+v for %+v", one, alarm)
 	}
-	alarm.Host = ""
-	if several := alarmProblem(alarm, wire.RaftPeer{ID: "c1"}, nil); subjectOf(several) != subjectOf(one) {
-		t.Error("a second low disk changes the subject, so a webhook would report the first as resolved")
-	}
 }

@@ -30,7 +30,7 @@ const ObjectMediaType = "application/octet-stream"
 
 // Codes of errors about bundles, which are uploaded projects and jobs' stored results.
 const (
-	CodeBundleUnsupported = "bundle_unsupported" // 409: a controller, or each host that could run the job, is too old
+	CodeBundleUnsupported = "bundle_unsupported" // 409: the cluster's feature level is too low for bundles
 	CodeBundleTooLarge    = "bundle_too_large"   // 413: larger than the limit for one bundle
 	CodeBundleShareUsed   = "bundle_share_used"  // 409: the owner's files in use fill their share of the storage
 	CodeDiskFull          = "disk_full"          // 507: the controllers have no space for the bundle
