@@ -91,6 +91,9 @@ func newHost(w *World, i int) *host {
 	for range 1 + w.rng.IntN(3) {
 		h.addDevice()
 	}
+	if w.followsResults() {
+		w.rng.IntN(6) // unused, but recorded seeds depend on the sequence of numbers
+	}
 	return h
 }
 
@@ -431,6 +434,9 @@ func (h *host) reconfigure() {
 		h.addDevice()
 	}
 	h.manual = h.manual != (rng.IntN(10) == 0)
+	if h.w.followsResults() && rng.IntN(2) == 0 {
+		rng.IntN(8) // unused, as in newHost
+	}
 	h.leftOut = ""
 	if rng.IntN(5) == 0 && len(h.devices) > 1 {
 		h.leftOut = oneOf(h.w, h.devices...).Name
