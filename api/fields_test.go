@@ -269,9 +269,10 @@ func TestRaftRoutesReturnAllFields(t *testing.T) {
 		c.nodes["c3"].peer.Halted = "its digest differed"
 		c.nodes["c3"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmNoMajority, Since: at, Headline: "look", Message: "look at them"}}
 		c.nodes["c1"].peer.HeldLevel, c.nodes["c3"].peer.OtherCluster = 2, true
+		c.nodes["c3"].peer.TooOld = true
 		peers := decode[wire.RaftPeers](t, n.ask("GET", "/v1/raft/peers", "", 200)).Peers
 		if len(peers) != 3 || !peers[0].Leader || !peers[1].Self || peers[2].Halted == "" || peers[0].Term != 7 ||
-			peers[0].HeldLevel != 2 || !peers[2].OtherCluster {
+			peers[0].HeldLevel != 2 || !peers[2].OtherCluster || !peers[2].TooOld {
 			t.Errorf("%+v", peers)
 		}
 	})
