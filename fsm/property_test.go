@@ -101,36 +101,51 @@ func digestsOf(t *testing.T, entries []logged) (digests []Digest) {
 }
 
 // TestLawsHoldAcrossUpgrades upgrades a busy cluster from each feature level to the next one, and
-// then to the highest. A second machine restores a snapshot from before each upgrade, as a
-// restarted controller does, and must decide the same.
+// then to the highest. Two other machines restore snapshots from just before and just after each
+// upgrade, as restarted controllers do, and must decide the same.
 func TestLawsHoldAcrossUpgrades(t *testing.T) {
-	const steps = 80
 	seed := seedOf(t)
 	for first := uint32(firstLevel); first < featureLevel; first++ {
 		t.Run(fmt.Sprint("level=", first), func(t *testing.T) {
 			l := beganAt(t, first)
 			s := newStream(seeded{rand.New(rand.NewPCG(seed, uint64(first)))}, l, 3)
-			for range steps {
-				s.step()
-			}
+			s.work()
 			for _, level := range slices.Compact([]uint32{first + 1, featureLevel}) {
-				other := restored(t, l.m)
-				l.entries = nil
 				l.lead()
+				before := restored(t, l.m)
 				l.raiseTo(level)
-				for range steps {
-					s.step()
-				}
-				for _, e := range l.entries {
-					if _, _, err := other.Apply(e.index, e.term, e.data); err != nil {
-						t.Fatal(err)
-					}
-				}
-				if other.Digest() != l.m.Digest() {
-					t.Fatalf("level %d: the digest is %s, and %s after a snapshot", level, l.m.Digest(), other.Digest())
-				}
+				after := restored(t, l.m)
+				s.work()
+				l.wantSameOn(before)
+				l.wantSameOn(after)
 			}
 		})
+	}
+}
+
+// work applies a short series of entries. Where the feature level allows, they include multi-device
+// and preemptible jobs.
+func (s *stream) work() {
+	for range 80 {
+		if s.canRequeue() {
+			s.stepWithIdleDevices()
+		} else {
+			s.step()
+		}
+	}
+}
+
+// wantSameOn applies the entries that another machine lacks, and compares the digests.
+func (l *log) wantSameOn(other *Machine) {
+	l.tb.Helper()
+	from := other.Index()
+	for _, e := range l.entries[from:] {
+		if _, _, err := other.Apply(e.index, e.term, e.data); err != nil {
+			l.tb.Fatal(err)
+		}
+	}
+	if other.Digest() != l.m.Digest() {
+		l.tb.Fatalf("the digest is %s, and %s after a snapshot of index %d", l.m.Digest(), other.Digest(), from)
 	}
 }
 
