@@ -246,7 +246,7 @@ func TestAListFromASpreadsheetHasItsCellsAsValues(t *testing.T) {
 }
 
 func TestAHeaderInAListOfValuesIsRefused(t *testing.T) {
-	for _, content := range []string{"x\n1\n", "\"X\"\na\n", "model,lr\na,1\n", "\"model\";\"lr\"\na;0,5\n", "model\tlr\na\t1\n"} {
+	for _, content := range []string{"x\n1\n", "\"X\"\na\n", "model,lr\na,1\n", "\"model\";\"lr\"\na;0,5\n", "a;lr;b;\nx;0,001;y;\n", "model\tlr\na\t1\n"} {
 		if _, err := ParseEach([]string{fileFlag(t, content)}, nil); err == nil || !strings.Contains(err.Error(), "--each @") {
 			t.Errorf("%q: error %v, want advice to read a table", content, err)
 		}

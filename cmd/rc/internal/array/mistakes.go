@@ -139,7 +139,8 @@ func startsWithHeader(name string, lines []string) bool {
 	if len(lines) < 2 {
 		return false
 	}
-	header, first := looseRow(lines[0]), looseRow(lines[1])
+	separator := separatorOf(lines[0])
+	header, first := looseRow(lines[0], separator), looseRow(lines[1], separator)
 	headings := header.values()
 	if len(headings) == 1 {
 		return strings.EqualFold(nameOf(headings[0]), name)

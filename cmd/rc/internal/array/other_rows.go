@@ -15,7 +15,7 @@ var (
 	// summaryLabel can also be a value, such as the name of a reduction.
 	summaryLabel = lazyPattern(`^(?i:sums?|means?|averages?|avg\.?|overall|all|summary|total .*)\s*:?$|^[Σ∑Ø⌀]$`)
 	// choice is a value beside which a summaryLabel or an empty cell is just another value.
-	choice = lazyPattern(`^(sum|mean|max|min|none|--.*)$`)
+	choice = lazyPattern(`^(?i:sum|mean|max|min|none|--.*)$`)
 	// keyword is a value that programs accept in place of a number.
 	keyword = lazyPattern(`^(?i:auto|default|none|null|inf|nan|n/?a|all|full|max|off|true|false|random)$`)
 	unit    = lazyPattern(strings.Join([]string{
@@ -122,12 +122,18 @@ func (s *sheet) summarizes(at int) bool {
 		if !hasNumbers(above, i) || !plainNumber().MatchString(c.text) {
 			continue
 		}
-		matches, steps := compareWithColumn(c.text, above, i)
+		matches, steps := compareWithColumn(c.text, above, i, r.hasSummaryHeading())
 		some = some || (matches && steps > 1)
 		all = all && matches
 		irregular = irregular || steps > maxRegularSteps
 	}
 	return (some && setsApart(r, above)) || (all && irregular)
+}
+
+// hasSummaryHeading reports whether a row has a summaryLabel with a capital, which values rarely have.
+func (r row) hasSummaryHeading() bool {
+	label := r.label()
+	return summaryLabel().MatchString(label) && label != strings.ToLower(label)
 }
 
 // setsApart reports whether a row has the label of a summary, or a first cell of another kind than
@@ -149,8 +155,9 @@ func setsApart(r row, above []row) bool {
 const maxRegularSteps = 10
 
 // compareWithColumn reports whether a number is the sum or the mean of a column. If so, steps is the
-// result of gridSteps, which is at most 1 if the number merely repeats the only value above.
-func compareWithColumn(number string, above []row, column int) (matches bool, steps int) {
+// result of gridSteps, which is at most 1 if the number merely repeats the only value above. A mean
+// can be rounded if it has more decimals than the column, or if it is labeled.
+func compareWithColumn(number string, above []row, column int, labeled bool) (matches bool, steps int) {
 	var values []float64
 	sum, decimalsAbove := 0.0, 0
 	for _, r := range above {
@@ -167,7 +174,7 @@ func compareWithColumn(number string, above []row, column int) (matches bool, st
 	if math.Abs(sum-value) <= tolerance {
 		return true, gridSteps(append(values, value, 0))
 	}
-	if decimals := decimalsOf(number); decimals > decimalsAbove { // a mean is rounded for display
+	if decimals := decimalsOf(number); labeled || decimals > decimalsAbove {
 		tolerance += math.Pow10(-decimals) / 2
 	}
 	if math.Abs(sum/float64(len(values))-value) <= tolerance {
@@ -219,11 +226,14 @@ func (s *sheet) textAboveNumbers() bool {
 	return found
 }
 
-// warnOfOtherRows warns of a first row that is too ordinary to refuse, as bf16 above 16 and 32 is,
-// and of an empty row that may be a job.
+// warnOfOtherRows warns of a first or last row that is too ordinary to refuse, such as bf16 above 16
+// and 32, and of an empty row that may be a job.
 func (s *sheet) warnOfOtherRows() {
 	if first := s.rows[0]; !first.cells[0].quoted && s.textAboveNumbers() {
 		s.warn(first.line, "the row has text where all others have numbers, and will run as a job; if it contains names or units, keep only one header row")
+	}
+	if last := s.rows[len(s.rows)-1]; !last.cells[0].quoted && last.hasSummaryHeading() {
+		s.warn(last.line, "the row %.60q will run as a job; if it is a summary, remove it", last.label())
 	}
 	optional := 0
 	for i := range s.names {

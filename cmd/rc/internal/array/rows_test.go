@@ -93,6 +93,7 @@ func TestCellsAreWhatTheirAuthorMeans(t *testing.T) {
 		{"sep=;\na\n0,5\n1,5e-4\n", "a=0.5|1.5e-4", "line 3: a has decimal commas"},
 		{"a;b\nx;\"0,2\"\ny;\"1,3\"\n", "a=x|y b=0,2|1,3", `line 2: "0,2" is passed with its comma`},
 		{"a;b\n0.5;2.500\n", "a=0.5 b=2.500", ""},
+		{"a,b\nConcat,4\nSum,4\n", "a=Concat|Sum b=4|4", `line 3: the row "Sum" will run`},
 		{"a,b\n1.00E+10,1.5E+12\n", "a=1.00E+10 b=1.5E+12", ""},
 		{"a,b\n'-a b',\"'--amp\"\n", "a='-a b' b='--amp", `"'--amp" is passed unchanged`},
 		{"a\tb\n1\t2\t\n", "a=1 b=2", ""},
@@ -216,6 +217,7 @@ func TestARowThatIsNoJobIsRefusedUnlessItsFirstCellIsQuoted(t *testing.T) {
 		"a,b\nx,2\ny,3\n>Sum,5\n",
 		"a,b\nx,2\ny,3\n>Sum,5\nMean,2.5\n",
 		"a,b\nx,2\ny,3\n>mean,2.5\n",
+		"a,b\nx,10\ny,21\n>Average,16\n",
 		"a,b\nx,2\ny,3\n>,5\n",
 		"a,b\n1,2\n2,3\n>合計,5\n",
 		"a;b\nx;0,01\ny;0,02\n>Average;0,015\n",
@@ -240,7 +242,7 @@ func TestARowThatIsNoJobIsRefusedUnlessItsFirstCellIsQuoted(t *testing.T) {
 		}
 		end := strings.IndexAny(after, ",;\n")
 		quoted := before + `"` + after[:end] + `"` + after[end:]
-		if got, warnings, err := tableOf(quoted); err != nil || !strings.Contains(got, after[:end]) || strings.Contains(warnings, "job") {
+		if got, warnings, err := tableOf(quoted); err != nil || !strings.Contains(got, after[:end]) || strings.Contains(warnings, want) {
 			t.Errorf("%q: %s, warnings %q, error %v", quoted, got, warnings, err)
 		}
 	}
@@ -256,6 +258,7 @@ func TestOrdinaryRowsRunEvenIfTheyHappenToAddUp(t *testing.T) {
 		"reduction,epochs\nmean,2\nnone,2\nsum,4\n",
 		"reduction,epochs\nsum,3\nmax,5\nmean,4\n",
 		"pooling,epochs\ncls,4\nlast,4\nmean,4\n",
+		"Pooling,epochs\nMax,3\nCLS,5\nAverage,4\n",
 		"loss,weight\ntotal,1\nce,2\n",
 		"seed\n1\n2\n3\n",
 		"seed\n0\n1\n2\n3\n",

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"cmp"
 	"encoding/csv"
 	"slices"
 	"strings"
@@ -16,14 +17,13 @@ const (
 	maxTitleBytes = 4 << 10
 )
 
-// looseRow splits one line at its own separator, which a title need not share with its table.
-// A line above maxTitleBytes has no cells.
-func looseRow(line string) (r row) {
+// looseRow splits one line without checking its quotes. A line above maxTitleBytes has no cells.
+func looseRow(line, separator string) (r row) {
 	if len(line) > maxTitleBytes {
 		return r
 	}
 	reader := csv.NewReader(strings.NewReader(line))
-	reader.Comma = rune(separatorOf(line)[0])
+	reader.Comma = rune(separator[0])
 	reader.LazyQuotes = true
 	record, _ := reader.Read() // an empty line has no cells
 	for _, text := range record {
@@ -42,7 +42,7 @@ func readBelowTitle(text, separator string) (*sheet, error) {
 		if len(line) > maxTitleBytes {
 			break
 		}
-		r := looseRow(strings.ReplaceAll(line, "|", pipeAs(separator)))
+		r := looseRow(line, cmp.Or(separator, separatorOf(line))) // a title need not have the table's separator
 		r.line = number
 		if mayBeHeader(r, title) {
 			s, err := readTable(strings.Repeat("\n", number-1)+rest, separator)
@@ -57,14 +57,6 @@ func readBelowTitle(text, separator string) (*sheet, error) {
 		rest = below
 	}
 	return nil, nil
-}
-
-// pipeAs returns what a | means to looseRow: it separates cells only after sep=|.
-func pipeAs(separator string) string {
-	if separator == "|" {
-		return ","
-	}
-	return "|"
 }
 
 // mayBeHeader reports whether a row has only headings, and the lines above it are too short to be
