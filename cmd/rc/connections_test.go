@@ -39,15 +39,18 @@ type countingController struct {
 	log []string
 }
 
+const healthPadding = 1 << 20
+
 var countedJob = wire.Job{ID: "j-1", Kind: "job", State: "succeeded", ExitCode: new(int), Submitter: "ann@box", Results: []string{"out"},
 	Work: &wire.Work{Hosts: []string{"box"}, Stored: &wire.StoredResults{Files: 1, Complete: true}}}
 
 func newCountingController(t *testing.T, tokenName string) *countingController {
 	c := &countingController{tokenName: tokenName}
 	c.Server = httptest.NewUnstartedServer(http.HandlerFunc(c.serve))
-	c.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+	c.Config.ConnState = func(conn net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			c.record("connect")
+			_ = conn.(*net.TCPConn).SetWriteBuffer(healthPadding / 16) // only the test's timing depends on it
 		}
 	}
 	c.Start()
@@ -61,8 +64,10 @@ func (c *countingController) serve(w http.ResponseWriter, r *http.Request) {
 		c.record("whoami")
 		reply(w, http.StatusOK, wire.Whoami{Name: c.tokenName})
 	case "/healthz":
+		// The body exceeds the socket buffers, so a check counts only once rc is reading it. rc reads
+		// one after another, and has by then released the connections of the other checks.
+		reply(w, http.StatusOK, strings.Repeat(" ", healthPadding))
 		c.checks.Add(1)
-		reply(w, http.StatusOK, struct{}{})
 	case "/v1/jobs":
 		reply(w, http.StatusOK, map[string]any{"jobs": []wire.Job{countedJob}})
 	case "/v1/jobs/j-1":
