@@ -15,6 +15,7 @@ import (
 
 	"rcd/agent/tunnel"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/testing/staterows"
 	"rcd/relay"
 	"rcd/wire"
 )
@@ -195,29 +196,16 @@ func (c *controller) ps(w http.ResponseWriter, r *http.Request) {
 		panic(err)
 	}
 	c.count(&c.shown)
-	q := r.URL.Query()
-	excludes := func(name, value string) bool {
-		return q.Get(name) != "" && !slices.Contains(strings.Split(q.Get(name), ","), value)
+	params := r.URL.Query()
+	q := wire.RowQuery{
+		Submitter: params.Get("submitter"), Name: params.Get("name"), Except: params.Get("except"), ForDevice: params.Get("for_device"),
+		ByArray: params.Has("by_array"), InQueue: params.Has("in_queue"), BySubmitter: params.Has("by_submitter"),
+		Limit: number(params.Get("limit")), Detail: wire.RowDetail(params.Get("detail")),
 	}
-	out, places := wire.JobRows{Rows: []wire.JobRow{}}, map[string]int{}
-	for i, j := range slices.Concat(state.Jobs, state.Queued) {
-		row := j.Row(wire.RowDetail(q.Get("detail")))
-		if i >= len(state.Jobs) && len(j.Gates) == 0 {
-			places[j.DeviceID]++
-			row.QueuePlace = places[j.DeviceID]
-		}
-		if start, ok := state.ExpectedStarts[j.ID]; ok {
-			row.ExpectedStart = &start
-		}
-		needsPlace := q.Has("in_queue") || q.Has("for_device")
-		switch {
-		case excludes("submitter", j.Submitter), excludes("name", j.Name), excludes("ids", j.ID), j.Submitter == q.Get("except"):
-		case needsPlace && row.QueuePlace == 0:
-		default:
-			out.Rows = append(out.Rows, row)
-		}
+	if ids := params.Get("ids"); ids != "" {
+		q.IDs = strings.Split(ids, ",")
 	}
-	reply(w, 200, out)
+	reply(w, 200, staterows.Of(&state, q))
 }
 
 // listVolumes fails for every host that exists.
