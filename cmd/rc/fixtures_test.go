@@ -74,7 +74,7 @@ var fixtures = map[string]string{
 "devices":{"total":4,"free":0,"busy":2,"idle":1,"drained":1,"out_of_service":1},"queued":4,"next_free":{"device_id":"box:gpu0","by":"2026-01-02T05:04:05Z"},
 "ended":{"succeeded":31,"failed":1},"changes":[{"at":"2026-01-02T02:50:05Z","message":"box:gpu2 was taken out of service: fan stopped"}]}`,
 	"/v1/status?leaderless": `{"health":"unavailable","node":"c1","leader":"","age_ms":492000,"controllers":{"voters":3,"reachable":1,"needed":2},
-"problems":[{"code":"no_leader","message":"only 1 of 3 controllers are reachable and 2 are needed, so no job can start and no request is accepted; jobs that run continue. Start the others, or recover the cluster without them if they are lost for good","command":"rcd recover --help"},
+"problems":[{"code":"no_leader","title":"only 1 of 3 controllers are reachable and 2 are needed","message":"only 1 of 3 controllers are reachable and 2 are needed, so no job can start and no request is accepted; jobs that run continue. Start the others, or recover the cluster without them if they are lost for good","command":"rcd recover --help"},
 {"code":"controller_unreachable","message":"controller c2 is unreachable; start it again"},
 {"code":"controller_unreachable","message":"controller c3 is unreachable; start it again"}],
 "devices":{"total":4,"free":1,"busy":3,"idle":0,"drained":0,"out_of_service":0},"queued":0,"ended":{},"changes":[]}`,

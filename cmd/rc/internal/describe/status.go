@@ -1,6 +1,7 @@
 package describe
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,7 +18,8 @@ func ClusterLine(s *wire.Status) string {
 	if len(serious) == 0 {
 		return string(s.Health) + ": no serious problems"
 	}
-	text := fmt.Sprintf("%s: %s", s.Health, serious[0].Headline)
+	// rc status also works before an upgrade, with controllers that report no headline.
+	text := fmt.Sprintf("%s: %s", s.Health, cmp.Or(serious[0].Headline, serious[0].Code))
 	if others := len(serious) - 1; others > 0 {
 		text += " (and " + textfmt.Count(others, "other problem") + ")"
 	}
