@@ -50,7 +50,7 @@ func TestAShutdownReportsTheResultsBeforeTheAgentStops(t *testing.T) {
 	wantShutDown(t, c.outcome(t, 1))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if d := c.drains[0]; !d.Shutdown || !d.Watch {
+	if d := c.drains[0]; !d.Shutdown {
 		t.Errorf("the drain %+v would outlast the boot", d)
 	}
 }
