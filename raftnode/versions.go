@@ -12,8 +12,12 @@ import (
 // newer than 0.10.0, whatever its build is called.
 const peerProtocol = 1
 
-// tooOld reports whether a report is from a controller that is older than version.Previous.
-func (r report) tooOld() bool { return r.Protocol == 0 && !version.Supported(r.Build) }
+// tooOld reports whether a report is from a controller that is older than version.Previous. At that
+// release's feature level, a controller may have any version string, because scripts/release accepts
+// any. Older controllers halt at that level.
+func (id *Identity) tooOld(r report) bool {
+	return r.Protocol == 0 && !version.Supported(r.Build) && id.Level() != version.PreviousLevel
+}
 
 // checkVersion returns an error if the last report from a peer's data directory shows that it is too
 // old. Stored reports count, so a controller that was upgraded too far exchanges nothing with the
@@ -26,7 +30,7 @@ func (id *Identity) checkVersion(peer mux.Identity) error {
 	reports.mu.Lock()
 	last, known := reports.byID[peer.NodeID]
 	reports.mu.Unlock()
-	if !known || last.Incarnation != peer.Incarnation || !last.tooOld() {
+	if !known || last.Incarnation != peer.Incarnation || !id.tooOld(last) {
 		return nil
 	}
 	return fmt.Errorf("controller %s has version %s, which is too old for %s (version %s); %s",

@@ -79,3 +79,21 @@ func TestStoredVersionsCountUntilTheirControllersReportOthers(t *testing.T) {
 		})
 	})
 }
+
+func TestThePreviousReleaseMayHaveAnyVersionString(t *testing.T) {
+	virtual(t, nil, []string{"c1", "c2", "c3"}, func(t *testing.T, r *rig) {
+		r.startAll()
+		for _, h := range r.hosts {
+			if err := h.node.identity.RaiseLevel(version.PreviousLevel); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.hosts["c3"].poseAs("2027.1-lab")
+		time.Sleep(2*gossipInterval + 2*membershipInterval)
+		if r.hosts["c1"].refuses("c3") {
+			t.Fatal("c1 refuses a controller that supports the cluster's feature level")
+		}
+		r.write("new")
+		poll.True(t, "the entry on c3", func() bool { return r.hosts["c3"].state.count("new") > 0 })
+	})
+}

@@ -15,6 +15,9 @@ const next = "0.11.0"
 // Previous is the oldest release whose programs work with this build.
 const Previous = "0.10.0"
 
+// PreviousLevel is the highest feature level of Previous.
+const PreviousLevel = 10
+
 // UpgradeStep tells an operator what to do about a controller that is older than Previous.
 const UpgradeStep = "upgrade all controllers to " + Previous + " first, or stop all controllers and agents, " +
 	"install the new version everywhere and start them again"
