@@ -47,7 +47,9 @@ func (v *versionCheck) dial(ctx context.Context, dialer *mux.Dialer, to session.
 		_ = conn.Close() // nothing was sent
 		return nil, err
 	}
-	v.passed.Store(controller.Peer(), true)
+	if to.Through == "" { // otherwise, the document was that of another controller
+		v.passed.Store(controller.Peer(), true)
+	}
 	return conn, nil
 }
 
