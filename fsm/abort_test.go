@@ -13,8 +13,10 @@ import (
 )
 
 // busyBox returns a state with at least one row in every table and index.
-func busyBox(t testing.TB) *log {
-	l := box(t)
+func busyBox(t testing.TB) *log { return busyBoxAt(t, featureLevel) }
+
+func busyBoxAt(t testing.TB, level uint32) *log {
+	l := boxAt(t, level)
 	done := l.queued(pinned("box:gpu0"))
 	l.ok(started(done, "i1"))
 	l.ok(exited(done, "i1", 0))

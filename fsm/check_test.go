@@ -73,15 +73,18 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 
 // TestCheckFindsAMissingQueueKey: fair_turns decides which index contains the queue.
 func TestCheckFindsAMissingQueueKey(t *testing.T) {
-	for fairTurns, breakIt := range []func(*View){
-		func(v *View) { dropLast(&v.queue) },
-		func(v *View) { dropLast(&v.lines) },
+	for fairTurns, tc := range []struct {
+		breakIt func(*View)
+		want    string
+	}{
+		{func(v *View) { dropLast(&v.queue) }, "index 0 "},
+		{func(v *View) { dropLast(&v.lines) }, "index 16 "},
 	} {
 		l := busyBox(t)
 		l.ok(configured("fair_turns", int64(fairTurns)))
-		breakIt(l.m.work)
-		if err := l.m.Check(); !errors.Is(err, ErrInvariant) || !strings.Contains(err.Error(), "index ") {
-			t.Errorf("fair_turns=%d: found %v, want a broken index", fairTurns, err)
+		tc.breakIt(l.m.work)
+		if err := l.m.Check(); !errors.Is(err, ErrInvariant) || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("fair_turns=%d: found %v, want %q", fairTurns, err, tc.want)
 		}
 	}
 }

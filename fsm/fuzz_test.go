@@ -101,6 +101,11 @@ func FuzzApply(f *testing.F) {
 	fuzzApply(f, busyBox(f))
 }
 
+// FuzzApplyAtTheFirstLevel is FuzzApply with the oldest rules, and with raises of the level.
+func FuzzApplyAtTheFirstLevel(f *testing.F) {
+	fuzzApply(f, busyBoxAt(f, firstLevel))
+}
+
 // FuzzApplyWithStops is FuzzApply with claims and kept devices.
 func FuzzApplyWithStops(f *testing.F) {
 	fuzzApply(f, withStops(busyBox(f)))
