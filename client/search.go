@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -376,11 +374,6 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				giveUp.Reset(min(pause+c.retryTimeout, left))
 				notice.Reset(pause + c.waitAfter)
 			default:
-				// Options.DialController reports that it cannot use the only controller, so
-				// retrying is pointless.
-				if len(c.nodes) == 1 && errors.Is(r.err, errors.ErrUnsupported) {
-					return answer, c.nodes[0], c.failures(state), fmt.Errorf("cannot use the controller at %s", listed(c.failures(state)))
-				}
 				callerGivesUp := func() bool { return c.enough != nil && c.enough(c.failures(state)) }
 				if everyFailed(state) && (c.noneCanWork(state) || callerGivesUp()) {
 					return answer, nil, c.failures(state), ErrUnreachable

@@ -69,15 +69,6 @@ func Write(dir string, self mux.Identity, ca *pki.Authority, own string, others 
 	return k, durable.WriteFile(filepath.Join(dir, File), append(data, '\n'), 0o600)
 }
 
-// tooOldError is the error of a controller without mux.Admin. It matches errors.ErrUnsupported.
-type tooOldError struct{}
-
-func (tooOldError) Error() string {
-	return "it is too old for requests from this machine; upgrade it, or run the command there"
-}
-
-func (tooOldError) Unwrap() error { return errors.ErrUnsupported }
-
 // Dial connects to the API of the controller at an address, as an administrator with the name of the
 // current user.
 func (k Key) Dial(ctx context.Context, address string) (net.Conn, error) {
@@ -95,9 +86,6 @@ func (k Key) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	d := mux.Dialer{Self: func() mux.Identity { return k.Controller }, TLS: config, Token: UserName(), DialContext: new(dial.Dialer).DialContext}
 	conn, err := d.Dial(ctx, address, mux.Admin)
-	if errors.Is(err, mux.ErrUnknownType) {
-		return nil, tooOldError{}
-	}
 	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
 		return nil, failed // as for any other address
 	}

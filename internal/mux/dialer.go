@@ -101,8 +101,6 @@ func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 			return fmt.Errorf("%w: %w: %w", ErrOtherCluster, ErrUnauthorized, err)
 		}
 		return fmt.Errorf("%w: %w", ErrUnauthorized, err)
-	} else if kind == Admin && isAlert(err) {
-		return fmt.Errorf("handshake: %w: %w", ErrUnknownType, err)
 	} else if err != nil {
 		return fmt.Errorf("handshake: %w", err)
 	}
@@ -136,13 +134,6 @@ func (d *Dialer) introduce(c *Conn, kind Type, self Identity) error {
 	}
 	c.peer, c.version = v.identity, v.sentence
 	return nil
-}
-
-// isAlert reports whether the listener has ended the TLS handshake with an alert. Package tls does not
-// export its code. A controller sends one only if it does not know the protocol of the dialer.
-func isAlert(err error) bool {
-	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "remote error"
 }
 
 // mismatch returns why dialer and listener cannot communicate, or nil. Agents send their last

@@ -205,3 +205,9 @@ func TestNothingIsSignedForAPeerThatHasHungUp(t *testing.T) {
 		t.Errorf("%d signatures (%v), want one, for the peer that has waited", signed.Load(), err)
 	}
 }
+
+// isAlert reports whether the listener has ended the TLS handshake with an alert.
+func isAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error"
+}

@@ -43,8 +43,6 @@ var (
 	ErrNotServed = errors.New("connection type not served")
 	// ErrVersion: the other side uses a different version of the protocol.
 	ErrVersion = errors.New("protocol version not supported")
-	// ErrUnknownType: the other side does not know the type Admin, because it is of an older version.
-	ErrUnknownType = errors.New("connection type not supported")
 
 	errMalformed = errors.New("malformed frame")
 )
