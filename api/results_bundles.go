@@ -221,7 +221,7 @@ func storeBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (a
 }
 
 var errBundleUnsupported = refuse(wire.CodeBundleUnsupported,
-	"a controller has an older version of rcd, so the cluster cannot store files; upgrade all controllers, or submit the job without a bundle")
+	"the cluster's feature level is too low to store files; finalize the upgrade, see: rc version")
 
 // usableBundles returns the store for bundles (uploaded projects and job results), or an error if
 // the cluster does not support them yet.

@@ -97,7 +97,7 @@ func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 	return problem
 }
 
-// tooOldText gives the version of a controller that is refused, and the step. That controller may be
+// tooOldText returns a refused controller's version, and how to upgrade. That controller may be
 // stopped, so the version is only the last one that it reported.
 func tooOldText(p wire.RaftPeer) string {
 	return fmt.Sprintf("%s last ran version %s; %s", p.ID, p.Build, version.UpgradeStep)

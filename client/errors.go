@@ -283,7 +283,7 @@ func (e *OutageError) Hint() string {
 }
 
 // upgradeHint says what to do about a controller that is too old.
-const upgradeHint = "Use the rc that matches the cluster. An administrator can " + version.UpgradeStep + ". Show the versions: rc version"
+const upgradeHint = "Use an rc of the cluster's version, or ask an administrator to " + version.UpgradeStep + ". Show the versions: rc version"
 
 // unreachableHint returns what to do if no node has responded. A controller that cannot start logs its repair.
 func (e *OutageError) unreachableHint() string {

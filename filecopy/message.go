@@ -11,8 +11,8 @@ import (
 // version is the version of the protocol.
 const version = 1
 
-// revision counts the additions to the protocol. Only clients up to 0.10.0 read it: without it, they
-// would take a host for an old one.
+// revision counts the additions to the protocol. Only clients up to 0.10.0 read it, and they treat a
+// host that omits it as too old.
 const revision = 6
 
 // kind is the type of a message.

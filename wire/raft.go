@@ -120,7 +120,7 @@ type RaftPeer struct {
 	TieBreaker bool `json:"tie_breaker,omitempty"`
 	// OtherCluster: it is not reachable, and a controller of another cluster responds at its address.
 	OtherCluster bool `json:"other_cluster,omitempty"`
-	// TooOld: it is not reachable, because the controller that responds refuses its Build.
+	// TooOld is set if the responding controller refuses this member because its version is too old.
 	TooOld bool `json:"too_old,omitempty"`
 	// Unreachable are the IDs of the voters that this member cannot reach now.
 	Unreachable []string `json:"unreachable,omitempty"`

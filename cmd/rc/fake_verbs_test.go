@@ -15,7 +15,7 @@ import (
 
 	"rcd/agent/tunnel"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/testing/staterows"
+	"rcd/jepsen/staterows"
 	"rcd/relay"
 	"rcd/wire"
 )

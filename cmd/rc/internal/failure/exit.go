@@ -34,7 +34,7 @@ var ExitCodes = []struct {
 	{ExitNoCode, "The job has no exit code (it was killed, lost or canceled while queued), or its code is a nonzero multiple of 256. Also returned when `wait` finds an unsuccessful job among several, or `diff` finds differences."},
 	{ExitUsage, "The command line is invalid, or the controllers rejected a value."},
 	{ExitNotFound, "The job, device, controller, context, setting or `cp` source does not exist. Also returned when no device matches the selector, or the hold has ended."},
-	{ExitUnreachable, "No controller responded, or the cluster has no leader or stayed overloaded. The message says whether your change may have taken effect."},
+	{ExitUnreachable, "No controller responded, or the cluster has no leader, stayed overloaded or is too old. The message says whether your change may have taken effect."},
 	{exitBusy, "The queue is full, or you passed `--no-wait` and no device is free or the hold is still queued."},
 	{exitForbidden, "Permission denied: your token is unknown or has the wrong role, another user owns the job, another group owns the hosts, or the job exceeds your hard GPU limit."},
 	{ExitDeadline, "`--timeout` expired. For `cp`, the transfer stalled for that long (default 5m)."},

@@ -36,7 +36,7 @@ func endLine(env variables, cause string, warned bool, now time.Time) string {
 			due = " DUE TO TIME LIMIT"
 		}
 	default:
-		if env[model.StopFileEnv] == "" && atLimit { // an older agent gives the job no such file
+		if env[model.StopFileEnv] == "" && atLimit { // the host could not create the file
 			due = " DUE TO TIME LIMIT"
 		}
 	}
