@@ -128,9 +128,21 @@ func (e *Each) addLines(name, path string, stdin io.Reader) error {
 		return fmt.Errorf("%s: %w", source, err)
 	}
 	values := (&sheet{rows: lines}).column(0)
-	if startsWithHeader(name, values) {
-		return fmt.Errorf("%s starts with the header %.60q, which would become a job; remove that line, or read the file as a table with --each %s",
-			source, values[0], textfmt.ShellWord("@"+path))
+	hasHeader, table := startsWithHeader(name, values), textfmt.ShellWord("@"+path)
+	const headerAdvice = "%s starts with the header %.60q, which would become a job; remove that line, or read the file as a table with --each %s"
+	switch {
+	case numbersBelowName(name, values):
+		return fmt.Errorf(headerAdvice, source, values[0], table)
+	case hasHeader && isSpreadsheet(path):
+		return fmt.Errorf(headerAdvice+"; if the line is a value, rename the file to .txt", source, values[0], table)
+	}
+	var column *sheet
+	if isSpreadsheet(path) {
+		column, err = readColumn(name, lines)
+		if err != nil {
+			return fmt.Errorf("%s: %w", source, err)
+		}
+		values = column.column(0)
 	}
 	if comments > 0 {
 		e.warn(`--each %s skips %s of %s starting with #; for a literal #, write \#`, name, textfmt.Count(comments, "line"), source)
@@ -138,19 +150,13 @@ func (e *Each) addLines(name, path string, stdin io.Reader) error {
 	if len(values) == 1 && strings.ContainsAny(values[0], ",;") {
 		e.warn("--each %s has only one value, %.60q; write one per line of %s", name, values[0], source)
 	}
-	if looksLikeTable(path, values) {
+	if hasHeader || looksLikeTable(path, values) {
 		e.warn("--each %s creates one job per line of %s, including %.60q; to read it as a table with a name for each column, write --each %s",
-			name, source, values[0], textfmt.ShellWord("@"+path))
+			name, source, values[0], table)
 	}
-	if isSpreadsheet(path) {
-		s, err := readColumn(name, lines)
-		if err != nil {
-			return fmt.Errorf("%s: %w", source, err)
-		}
-		if s != nil {
-			e.addSheet(source, s, 0)
-			return nil
-		}
+	if column != nil {
+		e.addSheet(source, column, 0)
+		return nil
 	}
 	e.checkRepeats(name, values)
 	e.add(name, values, 0)

@@ -245,10 +245,42 @@ func TestAListFromASpreadsheetHasItsCellsAsValues(t *testing.T) {
 	}
 }
 
+func csvFlag(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "values.csv")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "x=@" + path
+}
+
+func TestAWarningAboutAValueFileShowsWhatTheJobReceives(t *testing.T) {
+	for _, c := range []struct{ flag, want, warning string }{
+		{csvFlag(t, "SELECT 1;\nSELECT 2;\n"), "SELECT 1;|SELECT 2;", `including "SELECT 1;"`},
+		{csvFlag(t, "\"a, b\"\nc, d\n"), "a, b|c, d", `including "a, b"`},
+		{csvFlag(t, "a.png\nb.png,\n"), "a.png|b.png", `"b.png," is passed as "b.png"`},
+		{csvFlag(t, "1;\n2;\n"), "1|2", `"1;" is passed as "1"`},
+		{csvFlag(t, "sep=;\na.png;\nb.png;\n"), "a.png|b.png", `"a.png;" is passed as "a.png"`},
+		{fileFlag(t, "x\ny\n"), "x|y", `including "x"`},
+		{fileFlag(t, "adam,cosine\nsgd,1\n"), "adam,cosine|sgd,1", `including "adam,cosine"`},
+	} {
+		e, err := ParseEach([]string{c.flag}, nil)
+		if err != nil {
+			t.Errorf("error %v, want %s", err, c.want)
+		} else if got := strings.Join(e.Axes[0].Values, "|"); got != c.want || len(e.Warnings) != 1 || !strings.Contains(e.Warnings[0], c.warning) {
+			t.Errorf("%s with the warnings %q, want %s and %s", got, e.Warnings, c.want, c.warning)
+		}
+	}
+}
+
 func TestAHeaderInAListOfValuesIsRefused(t *testing.T) {
+	flags := []string{fileFlag(t, "x\n1\n"), fileFlag(t, "model,X\na,1\nb,2\n")}
 	for _, content := range []string{"x\n1\n", "\"X\"\na\n", "model,lr\na,1\n", "\"model\";\"lr\"\na;0,5\n", "a;lr;b;\nx;0,001;y;\n", "model\tlr\na\t1\n"} {
-		if _, err := ParseEach([]string{fileFlag(t, content)}, nil); err == nil || !strings.Contains(err.Error(), "--each @") {
-			t.Errorf("%q: error %v, want advice to read a table", content, err)
+		flags = append(flags, csvFlag(t, content))
+	}
+	for i, flag := range flags {
+		if _, err := ParseEach([]string{flag}, nil); err == nil || !strings.Contains(err.Error(), "--each @") {
+			t.Errorf("file %d: error %v, want advice to read a table", i, err)
 		}
 	}
 }

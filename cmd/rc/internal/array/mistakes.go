@@ -133,8 +133,20 @@ func looksLikeTable(path string, lines []string) bool {
 	return len(lines) > 1 && named && divided
 }
 
-// startsWithHeader reports whether the first line of a file for one name is unmistakably a header:
-// it is that name, or it names several columns and the next line has as many cells with a number.
+// numbersBelowName reports whether the first line of a file has a cell with the parameter's name, and
+// all other lines have a number in that column. Such a line is a header in any kind of file.
+func numbersBelowName(name string, lines []string) bool {
+	separator := separatorOf(lines[0])
+	column := slices.IndexFunc(looseRow(lines[0], separator).cells, func(c cell) bool { return strings.EqualFold(nameOf(c.text), name) })
+	lacksNumber := func(line string) bool {
+		cells := looseRow(line, separator).cells
+		return column >= len(cells) || !isNumber(cells[column].text)
+	}
+	return column >= 0 && len(lines) > 1 && !slices.ContainsFunc(lines[1:], lacksNumber)
+}
+
+// startsWithHeader reports whether the first line of a file for one name looks like a header: it is
+// that name, or it names several columns and the next line has as many cells with a number.
 func startsWithHeader(name string, lines []string) bool {
 	if len(lines) < 2 {
 		return false

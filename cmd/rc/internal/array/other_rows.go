@@ -7,15 +7,23 @@ import (
 	"strings"
 )
 
-// Tables have rows that are no jobs: totals, units and notes. This file refuses them. Quotes around
+// Tables have rows that are not jobs: totals, units and notes. This file refuses them. Quotes around
 // a row's first cell say that the row is a job.
 
+const totalPattern = `^(?i:(grand |sub-?)?totals?|gesamt|summe)(\s*:|\s+\(.*\))?$`
+
 var (
-	totalLabel = lazyPattern(`^(?i:(grand |sub-?)?totals?|gesamt|summe)(\s*:|\s+\(.*\))?$`)
-	// summaryLabel can also be a value, such as the name of a reduction.
-	summaryLabel = lazyPattern(`^(?i:sums?|means?|averages?|avg\.?|overall|all|summary|total .*)\s*:?$|^[Σ∑Ø⌀]$`)
-	// choice is a value beside which a summaryLabel or an empty cell is just another value.
-	choice = lazyPattern(`^(?i:sum|mean|max|min|none|--.*)$`)
+	totalLabel = lazyPattern(totalPattern)
+	// summaryLabel includes totalLabel. It can also be a value, such as the name of a reduction.
+	summaryLabel = lazyPattern(strings.Join([]string{
+		totalPattern,
+		`^(?i:sums?|means?|averages?|avg\.?|overall|all|summary|total .*)\s*:?$`,
+		`^(?i:gesamt(ergebnis|summe)|mittelwert|durchschnitt|somme|moyenne|suma|promedio|totale|итого)\s*:?$`,
+		`^([Σ∑Ø⌀]|[合总總総小][计計]|平均[值値]?|합계|평균)\s*[:：]?$`,
+	}, "|"))
+	// A summaryLabel is an ordinary value below a reductionHeading or another reduction.
+	reductionHeading = lazyPattern(`(?i)reduc|pool|aggr`)
+	reduction        = lazyPattern(`^(?i:sum|(batch)?mean|avg|average|max|min)$`)
 	// keyword is a value that programs accept in place of a number.
 	keyword = lazyPattern(`^(?i:auto|default|none|null|inf|nan|n/?a|all|full|max|off|true|false|random)$`)
 	unit    = lazyPattern(strings.Join([]string{
@@ -24,6 +32,7 @@ var (
 		`^(?i:units?|count|steps|epochs|iterations|samples|tokens|\w+/(s|step|epoch))$`,
 		`^(?i:int|integer|float|number|bool|str|string|text|name|[-–—])$`,
 	}, "|"))
+	noteLabel = lazyPattern(`^(?i:notes?|sources?|comments?): `)
 	// note has a label with a colon, or at least three words.
 	note         = lazyPattern(`^[\pL*(].*(: | .* )`)
 	severalWords = lazyPattern(`^[\pL*(].* `)
@@ -31,8 +40,9 @@ var (
 
 // checkOtherRows refuses the first row that is not a job.
 func (s *sheet) checkOtherRows() error {
-	isNote := s.noteTest()
-	firstSummary := slices.IndexFunc(s.rows, func(r row) bool { return summaryLabel().MatchString(r.label()) })
+	isNote, quotesAllText := s.noteTest(), s.quotesAllText()
+	firstSummary := slices.IndexFunc(s.rows, func(r row) bool { return r.summaryColumn() >= 0 })
+	warnedOfLast := false
 	for at, r := range s.rows {
 		label, last := r.label(), at == len(s.rows)-1
 		var problem string
@@ -42,7 +52,7 @@ func (s *sheet) checkOtherRows() error {
 		case (last || at == firstSummary) && s.summarizes(at):
 			problem = "has the sums or means of the rows above"
 		case (last || at == 0) && s.hasUnits(at):
-			problem = "has units or a second header where the other rows have numbers"
+			problem = "has units where the other rows have numbers"
 		case isNote(r):
 			problem = "looks like a note"
 		default:
@@ -52,12 +62,20 @@ func (s *sheet) checkOtherRows() error {
 		if !r.cells[0].quoted {
 			return lineError(r.line, "the row %.60q %s; remove it, or put its first cell in double quotes to run it as a job", text, problem)
 		}
-		if s.quotedHeader { // the program that saved the file may quote all text
+		if quotesAllText {
 			s.warn(r.line, "the row %.60q %s, but runs as a job because its first cell is in quotes", text, problem)
+			warnedOfLast = last
 		}
 	}
-	s.warnOfOtherRows()
+	s.warnOfOtherRows(warnedOfLast)
 	return nil
+}
+
+// quotesAllText reports whether the program that saved the file seems to have added the quotes, in
+// which case they do not show that a row is a job.
+func (s *sheet) quotesAllText() bool {
+	unquoted := slices.ContainsFunc(s.rows, func(r row) bool { return !r.cells[0].quoted })
+	return s.quotedHeader || (len(s.rows) > 1 && !unquoted)
 }
 
 // hasNumbers reports whether some rows have numbers in a column, and otherwise only empty cells.
@@ -72,30 +90,24 @@ func hasNumbers(rows []row, column int) bool {
 	return found
 }
 
-// hasUnits reports whether a row has no number, but units in the columns of numbers. Directly below
-// the header, two different words in such columns also count.
+// hasUnits reports whether a row has only units, at least one of them in a column of numbers.
 func (s *sheet) hasUnits(at int) bool {
 	others := slices.Concat(s.rows[:at], s.rows[at+1:])
-	onlyUnits, words := true, map[string]bool{}
+	found := false
 	for i, c := range s.rows[at].cells {
-		switch {
-		case c.blank():
+		if c.blank() {
 			continue
-		case plainNumber().MatchString(c.text):
-			return false
-		case !hasNumbers(others, i):
-		case keyword().MatchString(c.text):
-			return false
-		default:
-			words[c.text] = true
 		}
-		onlyUnits = onlyUnits && unit().MatchString(c.text)
+		if !unit().MatchString(c.text) {
+			return false
+		}
+		found = found || hasNumbers(others, i)
 	}
-	return (onlyUnits && len(words) > 0) || (at == 0 && len(words) > 1)
+	return found
 }
 
-// noteTest returns a test for a row with only a sentence, in a table where most rows have a number
-// that it lacks, or no spaces in their first cell.
+// noteTest returns a test for a row with only a sentence, which either starts with a noteLabel or
+// lacks a number that all other rows have.
 func (s *sheet) noteTest() func(row) bool {
 	sentence := note()
 	if len(s.names) == 1 {
@@ -103,61 +115,108 @@ func (s *sheet) noteTest() func(row) bool {
 	}
 	onlySentence := func(r row) bool { return len(r.values()) == 1 && sentence.MatchString(r.cells[0].text) }
 	others := slices.DeleteFunc(slices.Clone(s.rows), onlySentence)
-	hasSpace := slices.ContainsFunc(others, func(r row) bool { return strings.Contains(r.cells[0].text, " ") })
-	standsOut := len(s.names) > 1 && len(others) > len(s.rows)/2 && !hasSpace
+	needsNumber := false
 	for i := range s.names {
 		optional := slices.ContainsFunc(others, func(r row) bool { return r.cells[i].blank() })
-		standsOut = standsOut || (hasNumbers(others, i) && !optional)
+		needsNumber = needsNumber || (hasNumbers(others, i) && !optional)
 	}
-	return func(r row) bool { return standsOut && 2*len(others) >= len(s.rows) && onlySentence(r) }
+	return func(r row) bool {
+		labeled := len(s.names) > 1 && noteLabel().MatchString(r.cells[0].text)
+		return (needsNumber || labeled) && 2*len(others) >= len(s.rows) && onlySentence(r)
+	}
 }
 
-// summarizes reports whether a row has the sums or means of the rows above. Seeds 1, 2, 3 have that
-// property too, so it takes either a label that sets the row apart, or a match in every column with
-// numbers that nobody would choose.
+// summarizes reports whether a row has the sums or means of the rows above. Ordinary rows can add up
+// too, as the seeds 1, 2 and 3 do. One matching number is therefore enough only after a label.
 func (s *sheet) summarizes(at int) bool {
 	above, r := s.rows[:at], s.rows[at]
-	some, all, irregular := false, true, false
-	for i, c := range r.cells {
-		if !hasNumbers(above, i) || !plainNumber().MatchString(c.text) {
+	column := s.labelColumn(at)
+	if column < 0 {
+		return isUnlabeledSummary(r, above)
+	}
+	label := r.cells[column].text
+	mayBeRounded := summaryLabel().MatchString(label) && label != strings.ToLower(label) // values rarely have capitals
+	for i := column + 1; i < len(r.cells); i++ {
+		if m := compareWithColumn(r, above, i, mayBeRounded); m.steps > 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// summaryColumn returns the column of a row's first text if that is a summaryLabel, or -1. Numbers,
+// such as an ID, can precede it.
+func (r row) summaryColumn() int {
+	column := slices.IndexFunc(r.cells, func(c cell) bool { return c.filled() && !plainNumber().MatchString(c.text) })
+	if column < 0 || !summaryLabel().MatchString(r.cells[column].text) {
+		return -1
+	}
+	return column
+}
+
+// labelColumn returns the column of the cell that sets a row apart from those above, or -1. That is
+// a summaryLabel, or a first cell that is empty below values or has a word below numbers.
+func (s *sheet) labelColumn(at int) int {
+	above, r := s.rows[:at], s.rows[at]
+	if column := r.summaryColumn(); column >= 0 {
+		amongReductions := reductionHeading().MatchString(s.names[column]) ||
+			slices.ContainsFunc(above, func(other row) bool { return reduction().MatchString(other.cells[column].text) })
+		if amongReductions {
+			return -1
+		}
+		return column
+	}
+	optional := slices.ContainsFunc(above, func(other row) bool {
+		return other.cells[0].blank() || strings.HasPrefix(other.cells[0].text, "--")
+	})
+	first := r.cells[0]
+	wordBelowNumbers := hasNumbers(above, 0) && !plainNumber().MatchString(first.text) && !keyword().MatchString(first.text)
+	if !optional && (first.blank() || wordBelowNumbers) {
+		return 0
+	}
+	return -1
+}
+
+// isUnlabeledSummary reports whether a row's numbers are all sums or all means, and too unlikely to
+// be a coincidence. That takes two columns that are not proportional, unlike layers and widths, and
+// one whose values are not on a regular grid.
+func isUnlabeledSummary(r row, above []row) bool {
+	sums, means, irregular := true, true, false
+	ratios := map[float32]bool{} // float32 hides rounding errors
+	for i := range r.cells {
+		m := compareWithColumn(r, above, i, false)
+		if !m.compared {
 			continue
 		}
-		matches, steps := compareWithColumn(c.text, above, i, r.hasSummaryHeading())
-		some = some || (matches && steps > 1)
-		all = all && matches
-		irregular = irregular || steps > maxRegularSteps
+		sums = sums && m.sum
+		means = means && m.mean
+		irregular = irregular || m.steps > maxRegularSteps
+		if m.ratio != 0 {
+			ratios[float32(m.ratio)] = true
+		}
 	}
-	return (some && setsApart(r, above)) || (all && irregular)
-}
-
-// hasSummaryHeading reports whether a row has a summaryLabel with a capital, which values rarely have.
-func (r row) hasSummaryHeading() bool {
-	label := r.label()
-	return summaryLabel().MatchString(label) && label != strings.ToLower(label)
-}
-
-// setsApart reports whether a row has the label of a summary, or a first cell of another kind than
-// the rows above: empty below values, or a word below numbers.
-func setsApart(r row, above []row) bool {
-	column, label := slices.IndexFunc(r.cells, cell.filled), r.label()
-	if !summaryLabel().MatchString(label) {
-		column, label = 0, r.cells[0].text
-	}
-	if slices.ContainsFunc(above, func(other row) bool { return other.cells[0].blank() || choice().MatchString(other.cells[column].text) }) {
-		return false
-	}
-	wordBelowNumbers := hasNumbers(above, 0) && !plainNumber().MatchString(label) && !keyword().MatchString(label)
-	return label == "" || summaryLabel().MatchString(label) || wordBelowNumbers
+	return (sums || means) && irregular && len(ratios) > 1
 }
 
 // maxRegularSteps is the finest grid on which people are assumed to choose values. For example,
 // 256, 512, 768 are three steps from zero, and 1, 2, 3, 4, 10 are ten.
 const maxRegularSteps = 10
 
-// compareWithColumn reports whether a number is the sum or the mean of a column. If so, steps is the
-// result of gridSteps, which is at most 1 if the number merely repeats the only value above. A mean
-// can be rounded if it has more decimals than the column, or if it is labeled.
-func compareWithColumn(number string, above []row, column int, labeled bool) (matches bool, steps int) {
+// comparison describes how a cell relates to the numbers above it.
+type comparison struct {
+	compared  bool // the cell is a number in a column of numbers
+	sum, mean bool
+	steps     int     // gridSteps of a sum or mean; at most 1 if it merely repeats the only value above
+	ratio     float64 // of the largest number above to the cell, or 0 if the cell is 0
+}
+
+// compareWithColumn compares a cell with the sum and the mean of the cells above it. A mean can be
+// rounded if mayBeRounded is set, or if it has more decimals than those cells.
+func compareWithColumn(r row, above []row, column int, mayBeRounded bool) comparison {
+	number := r.cells[column].text
+	if !plainNumber().MatchString(number) || !hasNumbers(above, column) {
+		return comparison{}
+	}
 	var values []float64
 	sum, decimalsAbove := 0.0, 0
 	for _, r := range above {
@@ -168,19 +227,25 @@ func compareWithColumn(number string, above []row, column int, labeled bool) (ma
 	}
 	value, err := strconv.ParseFloat(number, 64)
 	if err != nil || len(values) == 0 {
-		return false, 0
+		return comparison{}
+	}
+	m := comparison{compared: true}
+	if value != 0 {
+		m.ratio = slices.Max(values) / value
 	}
 	tolerance := 1e-9 * math.Abs(value)
-	if math.Abs(sum-value) <= tolerance {
-		return true, gridSteps(append(values, value, 0))
-	}
-	if decimals := decimalsOf(number); labeled || decimals > decimalsAbove {
+	m.sum = math.Abs(sum-value) <= tolerance
+	if decimals := decimalsOf(number); mayBeRounded || decimals > decimalsAbove {
 		tolerance += math.Pow10(-decimals) / 2
 	}
-	if math.Abs(sum/float64(len(values))-value) <= tolerance {
-		return true, gridSteps(append(values, value))
+	m.mean = math.Abs(sum/float64(len(values))-value) <= tolerance
+	switch {
+	case m.sum:
+		m.steps = gridSteps(append(values, value, 0))
+	case m.mean:
+		m.steps = gridSteps(append(values, value))
 	}
-	return false, 0
+	return m
 }
 
 // decimalsOf returns the decimal places of a plainNumber, such as 4 for 1.5e-3.
@@ -228,12 +293,14 @@ func (s *sheet) textAboveNumbers() bool {
 
 // warnOfOtherRows warns of a first or last row that is too ordinary to refuse, such as bf16 above 16
 // and 32, and of an empty row that may be a job.
-func (s *sheet) warnOfOtherRows() {
+func (s *sheet) warnOfOtherRows(warnedOfLast bool) {
 	if first := s.rows[0]; !first.cells[0].quoted && s.textAboveNumbers() {
 		s.warn(first.line, "the row has text where all others have numbers, and will run as a job; if it contains names or units, keep only one header row")
 	}
-	if last := s.rows[len(s.rows)-1]; !last.cells[0].quoted && last.hasSummaryHeading() {
-		s.warn(last.line, "the row %.60q will run as a job; if it is a summary, remove it", last.label())
+	last := s.rows[len(s.rows)-1]
+	markedAsJob := last.cells[0].quoted && !s.quotesAllText()
+	if column := last.summaryColumn(); column >= 0 && !markedAsJob && !warnedOfLast {
+		s.warn(last.line, "the row %.60q will run as a job; if it is a summary, remove it", last.cells[column].text)
 	}
 	optional := 0
 	for i := range s.names {

@@ -119,28 +119,56 @@ func readTable(text, separator string) (*sheet, error) {
 	}
 }
 
-// readColumn reads the lines of a spreadsheet that has one column and no header, as the values of
-// name. It returns nil if a line is not a single cell. Each of lines has its whole text in one cell.
+// readColumn reads the lines of a spreadsheet without a header as the values of name. Each of lines
+// has its whole text in one cell. If every line is a single cell, the rules for tables apply.
+// Otherwise the lines stay unchanged, except that one which is a quoted cell loses its quotes.
 func readColumn(name string, lines []row) (*sheet, error) {
 	s := &sheet{names: []string{name}, headings: []string{name}}
+	var wholeLines []row
+	oneColumn, namesSeparator := true, false
 	for _, line := range lines {
 		text := line.label()
 		if separatorLine().MatchString(text) {
+			namesSeparator = true
 			continue
 		}
 		r, err := newRowReader(text, separatorOf(text)).read()
+		width := len(r.cells)
 		cells := slices.DeleteFunc(r.cells, cell.blank)
-		if err != nil || len(cells) > 1 {
-			return nil, nil
-		}
-		if len(cells) == 1 {
+		switch {
+		case err != nil || len(cells) > 1:
+			oneColumn = false
+		case len(cells) == 0:
+			continue
+		case width == 1:
+			line.cells = cells
+			s.rows = append(s.rows, line)
+		case !namesSeparator && mayBeStatement(text, cells[0]):
+			oneColumn = false
+		default:
+			if s.warnings == nil {
+				s.warn(line.line, "%.60q is passed as %.60q, without its empty cells; to keep separators, put the value in double quotes", text, cells[0].text)
+			}
 			s.rows = append(s.rows, row{line.line, cells})
 		}
+		wholeLines = append(wholeLines, line)
 	}
-	if s.rows == nil {
+	if wholeLines == nil {
 		return nil, errNoValues
 	}
+	if !oneColumn {
+		s.rows, s.warnings = wholeLines, nil
+		s.warnOfRepeats()
+		return s, nil
+	}
 	return s, s.checkCells()
+}
+
+// mayBeStatement reports whether a line is its only cell and a semicolon that can belong to the
+// value, as in SQL.
+func mayBeStatement(line string, only cell) bool {
+	rest, found := strings.CutSuffix(line, ";")
+	return found && trim(rest) == only.text && !isNumber(only.text)
 }
 
 // addRow adds the cells of a row that are below a name. The others must be empty.

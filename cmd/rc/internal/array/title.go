@@ -11,7 +11,7 @@ import (
 // People put a title above a table. Skipping a line that is really the header would turn a job into
 // the column names, so this file requires evidence for both lines.
 
-// The limits keep the search for a header cheap in a file that is no table.
+// The limits keep the search for a header cheap in a file that is not a table.
 const (
 	maxTitleLines = 20
 	maxTitleBytes = 4 << 10
@@ -78,9 +78,8 @@ func mayBeHeader(r row, above []row) bool {
 	return true
 }
 
-// isBelowTitle reports whether the header is unmistakable, given the lines above it. That takes
-// numbers below a heading, or a title that cannot be the header of a single column. A table with
-// one column needs both.
+// isBelowTitle reports whether the header is unmistakable, which takes a column of mostly numbers.
+// In a table with one column, the title must also not look like that column's heading.
 func (s *sheet) isBelowTitle(title []row) bool {
 	if len(s.rows) == 0 {
 		return false
@@ -94,8 +93,5 @@ func (s *sheet) isBelowTitle(title []row) bool {
 		others := slices.DeleteFunc(s.column(i), isNumber)
 		hasNumbers = hasNumbers || 2*len(others) < len(s.rows)
 	}
-	if len(s.names) == 1 {
-		return isTitle && hasNumbers
-	}
-	return isTitle || hasNumbers
+	return (isTitle || len(s.names) > 1) && hasNumbers
 }
