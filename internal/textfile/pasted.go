@@ -43,8 +43,8 @@ func Token(text string) string {
 }
 
 // Secret returns the secret in the content of a file, without the end of its line. Only a line of
-// printable ASCII is decoded, because a secret can also be random bytes. A line that NUL bytes
-// interrupt could be either, so it is an *Error.
+// printable ASCII is decoded, because a secret can also be random bytes. Printable text with NUL
+// bytes may be UTF-16 without a byte order mark, so it is an *Error.
 func Secret(data []byte) (string, error) {
 	printable := func(text string) bool {
 		return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })

@@ -23,12 +23,46 @@ const byteOrderMark = "\uFEFF"
 
 // UTF8 returns data as UTF-8 without byte order marks. It never fails, and keeps the bytes of other
 // encodings, because they are harmless in a comment. Pass everything else to Check.
+//
+// A line that may contain appended text in another encoding gets a NUL at its start. No reader then
+// takes the whole line for a comment, so Check rejects it.
 func UTF8(data []byte) string {
-	data, _, _ = transform.Bytes(encoding.BOMOverride(transform.Nop), data) // damaged UTF-16 becomes U+FFFD
-	return unmarked(string(data))
+	decoded, _, _ := transform.Bytes(encoding.BOMOverride(transform.Nop), data) // damaged UTF-16 becomes U+FFFD
+	text := flagNULLines(unmarked(string(decoded)))
+	// UTF-8 that is appended to UTF-16 decodes as Chinese text, and so do its line endings.
+	if last := strings.LastIndexAny(text, "\r\n") + 1; IsUTF16(data) && !IsASCII(text[last:]) {
+		return text[:last] + appendedFlag + text[last:]
+	}
+	return text
 }
 
-// IsUTF16 reports whether UTF8 reads data as UTF-16.
+// appendedFlag starts the last line of UTF-16 if UTF-8 may have been appended. U+FFFE is not a
+// character, and lets Check tell this flag from other NULs.
+const appendedFlag = "\x00\uFFFE"
+
+// flagNULLines puts a NUL at the start of each line that contains one, as appended UTF-16 does.
+func flagNULLines(text string) string {
+	if !strings.Contains(text, "\x00") {
+		return text
+	}
+	var flagged strings.Builder
+	for line := range strings.Lines(text) {
+		for part := range strings.SplitAfterSeq(line, "\r") {
+			if strings.IndexByte(part, 0) > 0 {
+				flagged.WriteByte(0)
+			}
+			flagged.WriteString(part)
+		}
+	}
+	return flagged.String()
+}
+
+// IsASCII reports whether text has only ASCII characters.
+func IsASCII(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII })
+}
+
+// IsUTF16 reports whether data starts with a UTF-16 byte order mark.
 func IsUTF16(data []byte) bool {
 	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
 }
@@ -64,8 +98,10 @@ func Check(text string, line int) error {
 	}
 	what := fmt.Sprintf("the byte 0x%02X is not UTF-8; save it as UTF-8", text[at])
 	switch {
+	case strings.HasPrefix(text[at:], appendedFlag):
+		what = "the file is UTF-16 and its last line is not ASCII and has no line ending, so it may mix encodings; retype the line, and save it as UTF-8"
 	case text[at] == 0:
-		what = "found a NUL byte, so the file is not text, is UTF-16 without a byte order mark, or mixes encodings; save it as UTF-8"
+		what = "found a NUL byte, so the file is not text, is UTF-16 without a byte order mark, or mixes encodings; retype the line, and save it as UTF-8"
 	case strings.HasPrefix(text[at:], "\uFFFD"):
 		what = "found U+FFFD, so the file has lost a character or mixes encodings; retype the line, and save it as UTF-8"
 	}

@@ -48,7 +48,7 @@ func saved(text string) map[string][]byte {
 
 func TestEveryEncodingGivesTheSameText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		text := rapid.StringMatching(`[a-z#{][\n\t -~é\x{a0}名😀]{0,40}`).Draw(t, "text")
+		text := rapid.StringMatching(`[a-z#{][\n\t -~é\x{a0}名😀]{0,40}(\n[ -~]{0,4})`).Draw(t, "text")
 		for form, data := range saved(text) {
 			if got, err := Text(data); err != nil || got != text {
 				t.Fatalf("%s: got %q, %v", form, got, err)
@@ -59,16 +59,32 @@ func TestEveryEncodingGivesTheSameText(t *testing.T) {
 
 func TestUnreadableTextIsReportedWithItsLine(t *testing.T) {
 	for data, want := range map[string]string{
-		"\xff\xfea\x00\n\x00b":             "U+FFFD",
-		"\xff\xfea\x00\n\x00\x00\xd8b\x00": "U+FFFD",
-		"é\ncaf\uFFFD":                     "U+FFFD",
-		"é\rcaf\xe9":                       "0xE9 is not UTF-8",
-		"\uFEFFé\r\ncaf\xe9":               "0xE9 is not UTF-8",
-		"a\nb\x00\n\x00":                   "NUL",
+		"\xff\xfea\x00\n\x00b":                   "last line",
+		"\xff\xfea\x00\n\x00llama\n":             "last line",
+		"\xfe\xff\x00a\x00\r\x00bllama\n":        "last line",
+		"\xff\xfea\x00\n\x00\x00\xd8b\x00\n\x00": "U+FFFD",
+		"é\ncaf\uFFFD":                           "U+FFFD",
+		"é\rcaf\xe9":                             "0xE9 is not UTF-8",
+		"\uFEFFé\r\ncaf\xe9":                     "0xE9 is not UTF-8",
+		"a\nb\x00\n\x00":                         "NUL",
 	} {
 		_, err := Text([]byte(data))
 		if at, ok := errors.AsType[*Error](err); !ok || at.Line != 2 || !strings.Contains(at.What, want) {
 			t.Errorf("%q: got %v, want line 2 and %q", data, err, want)
+		}
+	}
+}
+
+func TestACommentCannotHideAppendedText(t *testing.T) {
+	for _, data := range []string{
+		"a\n# own" + string(inUTF16(binary.LittleEndian, "b")),
+		"a\r# own" + string(inUTF16(binary.BigEndian, "b\r\n")),
+		string(inUTF16(binary.LittleEndian, "\uFEFFa\r\n# own")) + "\nb\n",
+		string(inUTF16(binary.LittleEndian, "\uFEFFa\r\n# own")) + "\nbb\n",
+	} {
+		uncommented, _, _ := strings.Cut(Decode([]byte(data)), "#")
+		if at, ok := errors.AsType[*Error](Check(uncommented, 1)); !ok || at.Line != 2 || !strings.Contains(at.What, "retype the line") {
+			t.Errorf("%q: got %v, want the advice to retype line 2", data, at)
 		}
 	}
 }
@@ -99,7 +115,7 @@ func TestJSONChangesNoString(t *testing.T) {
 		value := rapid.StringMatching(`["\\ a\x{a0}\x{200b}\x{feff}\r\n]{0,8}`).Draw(t, "value")
 		quoted, _ := json.Marshal(value)
 		blank := rapid.SampledFrom([]string{"", "\t", "\u00a0", "\u202f", "\u200b", "\n"}).Draw(t, "blank")
-		text := strings.Join([]string{"{", `"k"`, ":", string(quoted), "}"}, blank)
+		text := strings.Join([]string{"{", `"k"`, ":", string(quoted), "}\n"}, blank)
 		for form, data := range saved(text) {
 			var got map[string]string
 			clean, err := JSON(data)

@@ -120,7 +120,7 @@ func TestDoubtfulFilesGetTheCauseAndTheLine(t *testing.T) {
 }
 
 func TestOnlyCommentsCanHaveAnotherEncoding(t *testing.T) {
-	for _, damage := range []string{"\xe9", "\x00", "\uFFFD"} {
+	for _, damage := range []string{"\xe9", "\uFFFD"} {
 		for _, form := range []string{"text: un caf?", `text: "no #3 caf?"`, "text: a#?", "text: 'a\n  # ?'", "text: |\n  # ?", "labels: {?a: b}"} {
 			text := "# ?\n" + form
 			err := Decode("f", []byte(strings.ReplaceAll(text, "?", damage)), &values{})
@@ -133,6 +133,20 @@ func TestOnlyCommentsCanHaveAnotherEncoding(t *testing.T) {
 		want := values{Text: "a", Labels: map[string]string{"b": "c"}, Count: 1}
 		if err := Decode("f", []byte(text), &got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, %v", text, got, err)
+		}
+	}
+}
+
+func TestTextAppendedInAnotherEncodingIsRefused(t *testing.T) {
+	for _, data := range []string{
+		"text: a\n# new" + string(inUTF16("count: 1")[2:]),
+		"count: 1\ntext: a\x00",
+		string(inUTF16("text: a\r\n# new")) + "\ncount: 1\n",
+		string(inUTF16("count: 1\r\ntext: a")) + "\nwait: 1s\n",
+	} {
+		err := Decode("f", []byte(data), &values{})
+		if at, ok := errors.AsType[*Error](err); !ok || at.Line != 2 || !strings.HasSuffix(at.What, "save it as UTF-8") {
+			t.Errorf("%q: got %v, want a refusal of line 2", data, err)
 		}
 	}
 }

@@ -198,3 +198,17 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestTextAppendedInAnotherEncodingIsRefused(t *testing.T) {
+	for _, data := range []string{
+		"PROMPT=a\n# new" + wide(binary.LittleEndian, "PROMPT=b"),
+		"A=1\nPROMPT='a' # new" + wide(binary.LittleEndian, "PROMPT=b"),
+		wide(binary.LittleEndian, "\ufeffA=1\r\nPROMPT=a") + "\nPROMPT=b\n",
+		wide(binary.LittleEndian, "\ufeffPROMPT=a\r\n# new") + "\nPROMPT=b\n",
+	} {
+		file, err := parse([]byte(data))
+		if failed, ok := errors.AsType[*textfile.Error](err); !ok || failed.Line != 2 || !strings.Contains(failed.What, "encodings") {
+			t.Errorf("%q: %+v, %v; want an error about the encoding of line 2", data, file, err)
+		}
+	}
+}

@@ -44,8 +44,8 @@ func (c *Call) readScript(file string) (text []byte, found string, err error) {
 	return text, found, nil
 }
 
-// unixScript removes a script's byte order mark and the CR of each CRLF, and converts UTF-16. All other
-// bytes stay, because a shell accepts any encoding, and the script may print them.
+// unixScript removes a script's byte order mark, converts UTF-16, and converts CRLF to LF if the first
+// line ends in it. All other bytes stay, because a shell accepts any encoding, and the script may print them.
 func unixScript(data []byte) ([]byte, error) {
 	if textfile.IsUTF16(data) {
 		text := textfile.UTF8(data)
@@ -54,7 +54,10 @@ func unixScript(data []byte) ([]byte, error) {
 		}
 		data = []byte(text)
 	}
-	return bytes.ReplaceAll(bytes.TrimPrefix(data, []byte("\uFEFF")), []byte("\r\n"), []byte("\n")), nil
+	if first, _, _ := bytes.Cut(data, []byte("\n")); bytes.HasSuffix(first, []byte("\r")) {
+		data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
+	}
+	return bytes.TrimPrefix(data, []byte("\uFEFF")), nil
 }
 
 // scriptPath returns the path of a script for scontrol. For one that --sync sends, it is relative to the sent directory.
@@ -143,8 +146,11 @@ func (s *sbatchSettings) readDirectives(script string) {
 // readDirective adds the options in the text after #SBATCH.
 func (s *sbatchSettings) readDirective(known []option, where, text string) {
 	words, err := directiveWords(text)
-	if damage, ok := errors.AsType[*textfile.Error](textfile.Check(strings.Join(words, " "), 0)); ok {
+	joined := strings.Join(words, " ")
+	if damage, ok := errors.AsType[*textfile.Error](textfile.Check(joined, 0)); ok {
 		err = errors.New(damage.What)
+	} else if strings.Contains(joined, "\r") {
+		err = errors.New("found a carriage return (CR); save the script with Unix line ends (LF)")
 	}
 	var options []given
 	if err == nil {

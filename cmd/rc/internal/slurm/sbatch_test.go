@@ -287,7 +287,10 @@ func TestAScriptThatCannotRunGetsTheCause(t *testing.T) {
 	for _, c := range [][2]string{
 		{" \n", "is empty"}, {"true\n", "#!/bin/bash"}, {"\n" + good, "before its #! line"}, {"#!\n", "no interpreter"},
 		{"#!/bin/sh\rtrue\r", "(CR)"}, {"#!/bin/sh\n#SBATCH -J caf\xe9\n", "line 2: the byte 0xE9"},
-		{"\xff\xfe" + string(wide) + "ls\n", "line 3: found U+FFFD"}, {string(wide), "save it as UTF-8"}, {"\x7fELF\x00", "--wrap"},
+		{"\xff\xfe" + string(wide) + "ls\n", "line 3: the file is UTF-16"},
+		{"\xff\xfe" + string(wide) + "pwd\n", "line 3: the file is UTF-16"},
+		{"#!/bin/sh\n#SBATCH -J a\r\n", "line 2: found a carriage return"},
+		{string(wide), "save it as UTF-8"}, {"\x7fELF\x00", "--wrap"},
 		{good + strings.Repeat("\n", maxScriptBytes), "4 MiB"}, {good + noise, "data in the script"},
 	} {
 		if _, stderr, ok := testOnly(t, c[0], nil); ok || !strings.Contains(stderr, c[1]) {
@@ -307,7 +310,8 @@ func TestAScriptFromWindowsIsSubmittedLikeTheCleanFile(t *testing.T) {
 	for saved, want := range map[string]string{
 		"\uFEFF" + clean:                     clean,
 		string(wide):                         clean,
-		clean + "ls\r\n":                     clean + "ls\n",
+		clean + "od -c <<E\na\r\nE\n":        clean + "od -c <<E\na\r\nE\n",
+		windows(clean) + "ls\n":              clean + "ls\n",
 		clean + otherBytes:                   clean + otherBytes,
 		windows(clean + otherBytes):          clean + otherBytes,
 		"\uFEFF" + windows(clean+otherBytes): clean + otherBytes,
