@@ -35,7 +35,7 @@ func readPatterns(file string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case info.Size() > MaxIgnoreFile:
-		return nil, fmt.Errorf("it has more than %d bytes of patterns", MaxIgnoreFile)
+		return nil, textfile.SizeError(MaxIgnoreFile)
 	}
 	return os.ReadFile(file)
 }

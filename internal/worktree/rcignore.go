@@ -5,7 +5,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"unicode"
 
 	"github.com/git-pkgs/gitignore"
 
@@ -23,10 +22,10 @@ func parseRcignore(data []byte) (text []byte, err error) {
 		source = textfile.Decode(data)
 	}
 	for i, line := range strings.Split(source, "\n") {
-		line = cleanPattern(strings.TrimSuffix(line, "\r"))
 		if err := checkEncoding(data, line, i+1); err != nil {
 			return nil, err
 		}
+		line = cleanPattern(strings.TrimSuffix(line, "\r"))
 		if mistake := mistakeIn(line); mistake != "" {
 			return nil, &textfile.Error{Line: i + 1, What: fmt.Sprintf("%.80q %s", line, mistake)}
 		}
@@ -38,20 +37,35 @@ func parseRcignore(data []byte) (text []byte, err error) {
 // checkGitignore applies checkEncoding to a .gitignore file. Its syntax is left to Git.
 func checkGitignore(data []byte) error {
 	for i, line := range strings.Split(textfile.UTF8(data), "\n") {
-		if err := checkEncoding(data, cleanPattern(line), i+1); err != nil {
+		if err := checkEncoding(data, line, i+1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkEncoding returns a *textfile.Error if a pattern of a file may be in another encoding than the
-// start of the file. UTF-8 that was appended to UTF-16 decodes as valid Chinese text.
-func checkEncoding(file []byte, pattern string, line int) error {
-	if textfile.IsUTF16(file) && strings.ContainsFunc(pattern, func(r rune) bool { return r > unicode.MaxASCII }) {
-		return &textfile.Error{Line: line, What: "the file is UTF-16 and the line is not ASCII, so it may mix encodings; check the line, and save it as UTF-8"}
+// gitMisreads reports whether an ignore file is UTF-16 or has a byte order mark after its start.
+func gitMisreads(data []byte) bool {
+	return textfile.UTF8(data) != strings.TrimPrefix(string(data), "\uFEFF")
+}
+
+// innerReturn matches a carriage return that ends a line, unlike those in "Icon\r\r" and "Icon[\r]".
+var innerReturn = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\r\s*[^\s\]]`) })
+
+// checkEncoding returns a *textfile.Error if a line may have another encoding or line ending than the
+// rest of its file. UTF-8 that was appended to UTF-16 decodes as valid Chinese text.
+func checkEncoding(file []byte, line string, number int) error {
+	pattern := cleanPattern(line)
+	if err := textfile.Check(pattern, number); err != nil {
+		return err
 	}
-	return textfile.Check(pattern, line)
+	switch {
+	case textfile.IsUTF16(file) && !textfile.IsASCII(pattern):
+		return &textfile.Error{Line: number, What: "the file is UTF-16 and the line is not ASCII, so it may mix encodings; retype the line, and save it as UTF-8"}
+	case innerReturn().MatchString(line):
+		return &textfile.Error{Line: number, What: "found a carriage return inside the line; save the file with Unix or Windows line endings"}
+	}
+	return nil
 }
 
 // cleanPattern drops comment lines, trims unescaped whitespace, and replaces a leading "./" with
@@ -85,11 +99,13 @@ type mistake struct {
 var mistakes = sync.OnceValue(func() []mistake {
 	return []mistake{
 		{regexp.MustCompile(`[^\\][\s\pZ]#`), `is one pattern; put a comment on its own line, or write \# in a name`},
-		{regexp.MustCompile(`(^|[^\\])\\([\pL\pN_]|$)|[^\\/]\\\*|[^\\/*]\\\.`), `uses \ as a path separator; use / instead`},
-		{regexp.MustCompile(`^["'“‘]`), "matches only names with these quotes; remove them, or start the pattern with / or **/"},
+		{regexp.MustCompile(`(^|[^\\])\\([\pL\pN_]|$)|[^\\/]\\\*`), `uses \ as a path separator; use / instead`},
+		{regexp.MustCompile(`[^\\/*]\\\.`), `has \ before a dot; write / for a directory, or remove the backslash`},
+		{regexp.MustCompile(`^\\\*.`), "matches only names that start with *; remove the backslash, or write [*] in a name"},
+		{regexp.MustCompile(`^[^/]*[^\\/]\\\[(\w-\w)+\]`), `has \ before a range; write / for a directory, or both \[ and \] in a name`},
+		{regexp.MustCompile(`^["'“‘\x60]`), "matches only names with these quotes; remove them, or start the pattern with / or **/"},
 		{regexp.MustCompile(`(^|[^\\])\{[^{}]*,[^{}]*\}`), `has braces, which are not expanded; write one pattern per line, or \{ in a name`},
-		{regexp.MustCompile(`^[A-Za-z]:/|^/$|//|(^|/)\.\.?(/|$)`), "matches nothing; write a path below the directory of this file, such as /data"},
-		{regexp.MustCompile(`\r[^\r\]]`), "contains a carriage return; use one kind of line ending"},
+		{regexp.MustCompile(`^[A-Za-z]:/|^~/.|^/$|//|(^|/)\.\.?(/|$)`), "matches nothing; write a path below the directory of this file, such as /data"},
 	}
 })
 

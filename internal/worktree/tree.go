@@ -91,7 +91,7 @@ type ReadError struct {
 }
 
 func (e *ReadError) Error() string {
-	if _, ok := errors.AsType[*textfile.Error](e.Err); ok { // this error already suggests a fix
+	if errors.As(e.Err, new(*textfile.Error)) || errors.As(e.Err, new(textfile.SizeError)) { // these suggest a fix
 		return fmt.Sprintf("cannot read %q: %v", e.Path, e.Err)
 	}
 	return fmt.Sprintf("cannot read %q: %v; make it readable, or exclude it in .rcignore", e.Path, e.Err)

@@ -1,7 +1,6 @@
 package worktree
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"rcd/internal/textfile"
 )
 
 // walkers is the number of directories read concurrently. It is not tied to the CPU count, because
@@ -113,10 +114,8 @@ func (w *walker) rootScope() (s scope, at string) {
 	}
 	if s.git = w.openRepository(at); s.git != nil {
 		s.git.top, s.git.skip = top, 0
-	} else {
-		data, _ := readPatterns(filepath.Join(top, gitDir, "info", "exclude")) // .git can be a file
-		s.ignore = s.ignore.with(data, "")
 	}
+	s = w.withExcludes(s, top, "")
 	above := ""
 	for name := range strings.FieldsFuncSeq(at, func(r rune) bool { return r == '/' }) {
 		s = w.withPatterns(s, filepath.Join(top, above), above, ".gitignore")
@@ -187,7 +186,24 @@ func (w *walker) withPatterns(s scope, dir, at, name string) scope {
 	case name == ".rcignore":
 		s.rcignore = s.rcignore.with(data, at)
 	// Match the rules here if Git cannot, as with the UTF-16 files that PowerShell writes.
-	case s.git == nil, s.ignore != nil, bytes.IndexByte(data, 0) >= 0:
+	case s.git == nil, s.ignore != nil, gitMisreads(data):
+		s.ignore = s.ignore.with(data, at)
+	}
+	return s
+}
+
+// withExcludes is withPatterns for info/exclude of the work tree at top.
+func (w *walker) withExcludes(s scope, top, at string) scope {
+	file := excludeFile(top)
+	data, _ := readPatterns(file) // git also continues without it
+	err := checkGitignore(data)
+	if textfile.IsUTF16(data) { // hideFromGit appends UTF-8
+		err = &textfile.Error{Line: 1, What: "the file is UTF-16, which git does not read; save it as UTF-8"}
+	}
+	switch {
+	case err != nil:
+		w.fail(readError(filepath.ToSlash(file), err))
+	case s.git == nil, gitMisreads(data):
 		s.ignore = s.ignore.with(data, at)
 	}
 	return s
@@ -239,6 +255,7 @@ func (w *walker) visit(at string, s scope, self *child) ([]child, error) {
 				inner.outer, s.foreign = s.git, true
 			}
 			s.git = inner
+			s = w.withExcludes(s, dir.Name(), at)
 		}
 	}
 	for _, name := range []string{".gitignore", ".rcignore"} {
