@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
@@ -120,10 +121,15 @@ func LeftText(all []Left, n int) string {
 	return text.String()
 }
 
-// AppendCommand returns a shell command that appends lines to a project's .rcignore.
+// AppendCommand returns a shell command that appends lines to a project's .rcignore. For a
+// UTF-16 file, which such a command would corrupt, it returns an instruction instead.
 func AppendCommand(dir string, lines ...string) string {
 	file := filepath.Join(dir, ".rcignore")
-	if data, _ := os.ReadFile(file); len(data) > 0 && data[len(data)-1] != '\n' { // the file may not exist
+	data, _ := os.ReadFile(file) // the file may not exist
+	if textfile.IsUTF16(data) {
+		return fmt.Sprintf("open %s in an editor, and add the line %s", word(file), textfmt.Line(strings.Join(lines, " and the line ")))
+	}
+	if len(data) > 0 && data[len(data)-1] != '\n' {
 		lines = append([]string{""}, lines...)
 	}
 	words := []string{"echo"}
