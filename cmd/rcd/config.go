@@ -130,6 +130,9 @@ func checkFile(path string, data []byte, strict bool) checkedFile {
 	if at := (*yamlconf.Error)(nil); errors.As(err, &at) {
 		f.Line, f.Error = at.Line, at.What
 	}
+	if read, ok := errors.AsType[*fs.PathError](err); ok && read.Path == path { // File has the path
+		f.Error = read.Err.Error()
+	}
 	return f
 }
 

@@ -118,7 +118,7 @@ func TestAHugeConfigurationIsNotRead(t *testing.T) {
 		if err := os.Truncate(path, 1<<40); err != nil { // sparse, and larger than any memory
 			t.Fatal(err)
 		}
-		if f := checked(t, path); f.Valid || !strings.Contains(f.Error, "larger than 1 MiB") {
+		if f := checked(t, path); f.Valid || !strings.Contains(f.Error, "larger than 1 MiB") || strings.Contains(f.Error, path) {
 			t.Errorf("%s: the check gives %+v", verb, f)
 		}
 		if ok, output := finished(t, verb, "--config", path); ok || !strings.Contains(output, "larger than 1 MiB") {
