@@ -3,25 +3,35 @@ package setupenv
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-
-	"rcd/internal/textfile"
 )
 
 // This file chooses the Python of a new environment.
 
 const versionFile = ".python-version"
 
+// maxVersionFile is how many bytes of a versionFile are read, which leaves room for any comment.
+const maxVersionFile = 1 << 20
+
 // wantedVersion returns the version that the versionFile of a directory names, such as 3.12, or "". For pyenv,
 // that file can also name an environment.
 func wantedVersion(dir string) string {
-	data, _ := textfile.ReadFile(filepath.Join(dir, versionFile), textfile.MaxSize) // most projects have none
-	return regexp.MustCompile(`(?m)^3\.\d+(\.\d+)?t?`).FindString(textfile.Decode(data))
+	file, err := os.Open(filepath.Join(dir, versionFile))
+	if err != nil { // most projects have none
+		return ""
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	data, _ := io.ReadAll(io.LimitReader(file, maxVersionFile))
+	// Package textfile would link x/text into the shim. A version is ASCII, so it is enough to
+	// drop byte order marks and the zero bytes of UTF-16.
+	text := strings.NewReplacer("\uFEFF", "", "\xff\xfe", "", "\xfe\xff", "", "\x00", "", "\r", "\n").Replace(string(data))
+	return regexp.MustCompile(`(?m)^3\.\d+(\.\d+)?t?`).FindString(text)
 }
 
 // dependOnVersion makes the versionFile an input of a project's build, also if it is missing.
