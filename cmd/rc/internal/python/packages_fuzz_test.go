@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,9 +19,12 @@ func FuzzSetup(f *testing.F) {
 	f.Add("PIP_INDEX_URL=x uv pip install -c requirements.txt \\\n x.whl; (cd y && uv sync)", "-i mirror\n--no-index")
 	f.Add("sh requirements.txt; conda env create -f e.yml", "pip config set global.index-url x\n. requirements.txt")
 	f.Add(`pip install "a -e`, "-e\n-r\nx#egg=")
+	f.Add("pip install -i https://index.example/simple git+https://git.example/a.git#egg=a", "b @ https://files.example/b.whl\n-e ./c")
 	dir := f.TempDir()
+	// A word also starts after a quote, an operator or a short option, as in -r/file.
+	outside := regexp.MustCompile(`\.\.|(^|[\s"'=;&|(<>])(-[a-z])?/`)
 	f.Fuzz(func(t *testing.T, setup, requirements string) {
-		if both := setup + requirements; strings.Contains(both, "/") || strings.Contains(both, "..") {
+		if outside.MatchString(setup) || outside.MatchString(requirements) {
 			return // the result would depend on files outside dir
 		}
 		if err := os.WriteFile(filepath.Join(dir, requirementsFile), []byte(requirements), 0o600); err != nil {
