@@ -35,7 +35,6 @@ type idleEnd struct {
 	waiting uint64 // the queued job that gets a device of it
 }
 
-
 // IdleAndUnusedReports returns the reports that a sweep must contain, because they change the lease table at an
 // uptime: those about idle jobs, and those about services that go to sleep. One queued job can need devices of
 // both sorts. reports is sorted by job. mayEnd: the holdoff is over.
