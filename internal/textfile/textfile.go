@@ -30,7 +30,8 @@ func UTF8(data []byte) string {
 	decoded, _, _ := transform.Bytes(encoding.BOMOverride(transform.Nop), data) // damaged UTF-16 becomes U+FFFD
 	text := flagNULLines(unmarked(string(decoded)))
 	// UTF-8 that is appended to UTF-16 decodes as Chinese text, and so do its line endings.
-	if last := strings.LastIndexAny(text, "\r\n") + 1; IsUTF16(data) && !IsASCII(text[last:]) {
+	if end, size := utf8.DecodeLastRuneInString(text); IsUTF16(data) && size > 0 && end > unicode.MaxLatin1 {
+		last := strings.LastIndexAny(text, "\r\n") + 1
 		return text[:last] + appendedFlag + text[last:]
 	}
 	return text
@@ -99,7 +100,7 @@ func Check(text string, line int) error {
 	what := fmt.Sprintf("the byte 0x%02X is not UTF-8; save it as UTF-8", text[at])
 	switch {
 	case strings.HasPrefix(text[at:], appendedFlag):
-		what = "the file is UTF-16 and its last line is not ASCII and has no line ending, so it may mix encodings; retype the line, and save it as UTF-8"
+		what = "the file is UTF-16 and its last line looks garbled and has no line ending, so it may mix encodings; retype the line, and save it as UTF-8"
 	case text[at] == 0:
 		what = "found a NUL byte, so the file is not text, is UTF-16 without a byte order mark, or mixes encodings; retype the line, and save it as UTF-8"
 	case strings.HasPrefix(text[at:], "\uFFFD"):

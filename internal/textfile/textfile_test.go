@@ -89,6 +89,14 @@ func TestACommentCannotHideAppendedText(t *testing.T) {
 	}
 }
 
+func TestUTF16NeedsNoFinalLineEnding(t *testing.T) {
+	for _, want := range []string{"", "un café", `{"name": "模型"}`} {
+		if got, err := Text(inUTF16(binary.LittleEndian, "\uFEFF"+want)); got != want || err != nil {
+			t.Errorf("got %q and %v, want %q", got, err, want)
+		}
+	}
+}
+
 // A secret in such an encoding must not count as random bytes, which would give another secret.
 func TestNoEncodingIsGuessed(t *testing.T) {
 	for _, data := range slices.Concat(unsupported("a secret"), unsupported("a secret\r\n")) {
