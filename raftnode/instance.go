@@ -109,15 +109,15 @@ func (n *Node) start() error {
 	return nil
 }
 
-// newRaft converts a panic into an error. Raft panics if the log does not reach back to the newest
-// readable snapshot.
+// newRaft starts raft with a voteStore, and converts a panic into an error. Raft panics if the log
+// does not reach back to the newest readable snapshot.
 func newRaft(c *raft.Config, m raft.FSM, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			r, err = nil, damagedf("the snapshots do not match the log (%v)", p)
 		}
 	}()
-	return raft.NewRaft(c, m, logs, stable, snaps, t)
+	return raft.NewRaft(c, m, logs, &voteStore{StableStore: stable}, snaps, t)
 }
 
 // shutdown closes the connections and waits until raft has stopped. Close and a halt can call it at
