@@ -109,7 +109,12 @@ func (s site) bind(seen []probe.GPU) result {
 		if !ok || r.Asked != d.Bind {
 			r, ok = b.first(d)
 		}
-		if ok {
+		old, was := known[d.Name]
+		switch {
+		case !ok:
+		case was && old.UUID != r.UUID && b.isLeased(d.Name):
+			b.keepForLease(d, old)
+		default:
 			b.judge(d, r)
 		}
 	}
@@ -251,6 +256,9 @@ func (b *binder) driverFails() bool {
 func (b *binder) judge(d Device, r binding) {
 	other := b.taken[r.UUID]
 	switch {
+	case other != "" && r.Auto && b.isLeased(d.Name):
+		b.keepForLease(d, r)
+		return
 	case other != "" && r.Auto:
 		return // the configuration has another name for this GPU
 	case other != "":
@@ -270,7 +278,7 @@ func (b *binder) judge(d Device, r binding) {
 		r.Boot = b.boot
 	}
 	b.bindings[d.Name], b.taken[r.UUID] = r, d.Name
-	switch leased := b.leasedInOtherForm(r); {
+	switch leased := b.leasedAsOther(d, r); {
 	case u.err == nil && leased != "":
 		b.common[d.Name] = leased + " has a lease on the same GPU"
 		b.unusable(d, causeChanged, fmt.Sprintf("%s has a lease on the same GPU, %s; wait until it has ended", leased, r.card()))
@@ -362,11 +370,24 @@ func (b *binder) lost(d Device, r binding, u unit) {
 	b.gone[d.Name] = fmt.Sprintf("%s of %s does not work: %v; check dmesg and the card, restart the agent, then return the device", r.UUID, d.Name, u.err)
 }
 
-// keep adds the bindings of devices that are not declared, because they may be declared again.
+// isLeased reports whether a device may have a live lease.
+func (s site) isLeased(name string) bool { return s.leased != nil && slices.Contains(s.leased(), name) }
+
+// keepForLease leaves a device on its GPU although the configuration has changed. The binding is the
+// only record of which GPU the device's job uses.
+func (b *binder) keepForLease(d Device, r binding) {
+	b.bindings[d.Name] = r
+	b.common[d.Name] = "the configuration of the device has changed during its lease"
+	b.unusable(d, causeChanged, fmt.Sprintf("the configuration of %s has changed, but its job still uses %s; wait until the lease has ended", d.Name, r.UUID))
+}
+
+// keep adds the bindings of devices that are not declared, because they may be declared again, or
+// still have a lease.
 func (b *binder) keep() {
 	for name, r := range b.known {
 		_, has := b.bindings[name]
-		if hasOtherName := r.Auto && b.taken[r.UUID] != ""; !has && !hasOtherName {
+		hasOtherName := r.Auto && b.taken[r.UUID] != ""
+		if !has && (!hasOtherName || b.isLeased(name)) {
 			b.bindings[name] = r
 		}
 	}

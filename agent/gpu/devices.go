@@ -376,7 +376,9 @@ func (d *Devices) changedDevices(r result) (names []string) {
 	before, after := site{devices: d.Devices, auto: d.Auto, known: d.bound}, site{devices: d.Devices, auto: d.Auto, known: r.bindings}
 	for _, device := range slices.Concat(d.declared, declare(d.Devices, d.Auto, r.bindings)) {
 		name := device.Name
-		if (before.follows(name) || after.follows(name)) && d.bound[name].UUID != r.bindings[name].UUID && !slices.Contains(names, name) {
+		addedOrRemoved := before.follows(name) != after.follows(name)
+		rebound := after.follows(name) && d.bound[name].UUID != r.bindings[name].UUID
+		if (addedOrRemoved || rebound) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

@@ -114,20 +114,21 @@ func (b *binder) leasedAsBefore(g probe.GPU) string {
 		r := b.known[name]
 		repartitioned := r.card() == g.UUID && !has(g, r)
 		earlier := repartitioned || (b.follows(name) && b.succeeds(g, r))
-		if earlier && b.leased != nil && slices.Contains(b.leased(), name) {
+		if earlier && b.isLeased(name) {
 			return name
 		}
 	}
 	return ""
 }
 
-// leasedInOtherForm returns a device that has a lease on the whole GPU of an instance, or on an instance
-// of a whole GPU, or "".
-func (b *binder) leasedInOtherForm(r binding) string {
+// leasedAsOther returns a device whose lease covers the GPU of d in another way, or "": under another
+// name, as the whole GPU of an instance, or as an instance of a whole GPU.
+func (b *binder) leasedAsOther(d Device, r binding) string {
 	for _, name := range slices.Sorted(maps.Keys(b.known)) {
 		other := b.known[name]
-		overlaps := other.card() == r.card() && (other.Parent == "") != (r.Parent == "")
-		if overlaps && b.leased != nil && slices.Contains(b.leased(), name) {
+		renamed := other.UUID == r.UUID && name != d.Name
+		otherForm := other.card() == r.card() && (other.Parent == "") != (r.Parent == "")
+		if (renamed || otherForm) && b.isLeased(name) {
 			return name
 		}
 	}
@@ -154,11 +155,25 @@ func (b *binder) rest(declared []Device, seen []probe.GPU) {
 			if u.uuid == "" || b.taken[u.uuid] != "" {
 				continue
 			}
-			d, r := Device{Name: newName(u, taken, b.numbers)}, binding{UUID: u.uuid, PCI: u.pci, Parent: u.parent, Auto: true}
+			name := cmp.Or(b.formerName(u, declared), newName(u, taken, b.numbers))
+			d, r := Device{Name: name}, binding{UUID: u.uuid, PCI: u.pci, Parent: u.parent, Auto: true}
 			taken[d.Name], b.known[d.Name] = r, r
 			b.judge(d, r)
 		}
 	}
+}
+
+// formerName returns the name that a unit had while the configuration listed it, if devices: auto could
+// have chosen that name too. Otherwise it returns "".
+func (b *binder) formerName(u unit, declared []Device) string {
+	for _, name := range slices.Sorted(maps.Keys(b.known)) {
+		_, part, automatic := gpuNumber(name)
+		fits := automatic && (part == whole) == (u.part == whole)
+		if fits && b.known[name].UUID == u.uuid && !slices.ContainsFunc(declared, func(d Device) bool { return d.Name == name }) {
+			return name
+		}
+	}
+	return ""
 }
 
 // newName returns the name of a GPU or an instance that is not configured: with the existing or
