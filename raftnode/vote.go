@@ -42,7 +42,7 @@ func (s *voteStore) Set(key, value []byte) error {
 	}
 	term := s.pendingTerm
 	if term == 0 {
-		panic("raftnode: raft sets a vote's term before its candidate")
+		panic("raftnode: vote candidate set without a term")
 	}
 	s.pendingTerm = 0
 	if err := s.StableStore.Set(key, value); err != nil {
