@@ -86,6 +86,7 @@ func newSite(t *testing.T) *site {
 		"run/": "", "tmp/": "", "proc/": "", "sys/": "", "dev/": "", "root/": "", "usr/": "", "var/tmp/": "",
 		"etc/passwd":        "root:x:0:0:root:/root:/bin/sh\n",
 		"etc/group":         "root:x:0:\n",
+		"etc/shadow":        "root:*:::::::\n",
 		"etc/login.defs":    "USERGROUPS_ENAB yes\n",
 		"etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
 		// What apt and dpkg need.

@@ -30,13 +30,16 @@ const skeleton = "/etc/skel"
 var creating sync.Mutex
 
 // Ensure returns the account of a model.Job.Identity, and creates it and its home directory if they do not exist. It
-// needs root. An error names the next step. The user database and the home directory may be on another machine, so the
-// call can hang.
+// expires the account, unless rc has done so before. It needs root. An error names the next step. The user database and
+// the home directory may be on another machine, so the call can hang.
 func Ensure(identity string) (*user.User, error) {
 	a := accountOf(identity)
 	u, err := a.find()
 	if err == nil && (u == nil || !a.hasGroup()) {
 		u, err = a.create()
+	}
+	if err == nil {
+		err = a.expireOnce()
 	}
 	if err != nil {
 		return nil, err
@@ -79,7 +82,7 @@ func (a account) moveToHomeBase(u *user.User, failure error) (*user.User, error)
 	if now, err := a.find(); err != nil || (now != nil && now.HomeDir != u.HomeDir) { // another job was faster
 		return now, err
 	}
-	return &moved, a.run("usermod", "--home", moved.HomeDir, a.name)
+	return &moved, a.run("create", "usermod", "--home", moved.HomeDir, a.name)
 }
 
 // Find is like Ensure, but returns nil instead of creating anything.
@@ -166,7 +169,7 @@ func (a account) create() (*user.User, error) {
 	return nil, fmt.Errorf("useradd has created the account %q, but the host does not list it; ask its administrator to check /etc/nsswitch.conf", a.name)
 }
 
-// add creates the account and its group, without a password. As a system account, it does not expire, and gets no
+// add creates the account and its group, without a password. As a system account, it has no password aging, no
 // mailbox and no subordinate IDs. With its ID, a record in lastlog would make that file 500 GB long.
 func (a account) add() error {
 	shell := "/bin/bash"
@@ -174,7 +177,7 @@ func (a account) add() error {
 		shell = "/bin/sh"
 	}
 	id := a.idText()
-	return a.run("useradd", "--system", "--no-log-init", "--no-create-home", "--user-group", "--uid", id,
+	return a.run("create", "useradd", "--system", "--no-log-init", "--no-create-home", "--user-group", "--uid", id,
 		"--key", "SYS_UID_MAX="+id, "--key", "SYS_GID_MIN="+id, "--key", "SYS_GID_MAX="+id, // the group has no flag for its ID
 		"--shell", shell, "--comment", a.mark, a.name)
 }
@@ -184,14 +187,14 @@ func (a account) ensureGroup() error {
 	if a.hasGroup() {
 		return nil
 	}
-	if err := a.run("groupadd", "--system", "--gid", a.idText(), a.name); err != nil && !a.hasGroup() { // else another agent was faster
+	if err := a.run("create", "groupadd", "--system", "--gid", a.idText(), a.name); err != nil && !a.hasGroup() { // else another agent was faster
 		return err
 	}
 	return nil
 }
 
-// run runs a program that changes the user database.
-func (a account) run(name string, args ...string) error {
+// run runs a program that changes the user database. action is the verb of its error.
+func (a account) run(action, name string, args ...string) error {
 	program, err := findProgram(name)
 	if err != nil {
 		return err
@@ -202,7 +205,7 @@ func (a account) run(name string, args ...string) error {
 	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"} // without the token of the agent
 	cmd.WaitDelay = time.Second
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("create the account %q: %s (%w); ask the administrator of the host to run: rcd agent doctor", a.name, strings.Join(strings.Fields(string(out)), " "), err)
+		return fmt.Errorf("%s the account %q: %s (%w); ask the administrator of the host to run: rcd agent doctor", action, a.name, strings.Join(strings.Fields(string(out)), " "), err)
 	}
 	return nil
 }

@@ -37,8 +37,8 @@ var notPlain = regexp.MustCompile(`[^a-z0-9.-]+`)
 type account struct {
 	name string
 	id   uint32 // of the user and of the group
-	// mark is the comment in /etc/passwd. Only root can set it, and it is written together with the account. A list in
-	// the data directory of the agent could be lost, or lack the last account after a crash.
+	// mark starts the comment in /etc/passwd. Only root can set it, and it is written together with the account. A list
+	// in the data directory of the agent could be lost, or lack the last account after a crash.
 	mark string
 }
 
