@@ -137,7 +137,7 @@ func (a *abridger) wireJob(j *model.Job) wire.Job {
 	}
 	if a.bytes <= maxRepeatedBytes {
 		out := wireJob(a.who, j)
-		a.bytes += len(out.Cwd) + len(j.Entrypoint) + len(j.Setup) + j.Mirror.Bytes() + j.Volumes.Bytes() + textBytes(out.Command, out.EnvNames, out.Secrets, out.Mounts, out.Notify) + mapBytes(out.Env) + mapBytes(out.Each) +
+		a.bytes += len(out.Cwd) + len(j.Entrypoint) + len(out.Setup) + j.Mirror.Bytes() + j.Volumes.Bytes() + textBytes(out.Command, out.EnvNames, out.Secrets, out.Mounts, out.Notify) + mapBytes(out.Env) + mapBytes(out.Each) +
 			dependencyBytes*len(j.After)
 		return out
 	}

@@ -35,7 +35,7 @@ func TestAJobAndAMemberShowThatTheirSetupHasFailed(t *testing.T) {
 		const message = "set-up failed with exit code 2"
 		a := n.submitArray(rangeOf(submitSetup(`"rebuild":true,`), 2))
 		c.failSetup(1)
-		j := fetchAs[wire.JobView](n, viewerToken, "GET", "/v1/jobs/j-1", "").Job
+		j := fetchAs[wire.JobView](n, clientToken, "GET", "/v1/jobs/j-1", "").Job
 		wantSame(t, fmt.Sprintln(j.Setup, j.Rebuild, j.SetupFailed, j.Message), "make\nmake install true true "+message+"\n")
 		m := n.members(a.ID, "").Members[0]
 		wantSame(t, fmt.Sprint(m.SetupFailed, " ", m.Message), "true "+message)
@@ -64,6 +64,41 @@ func TestAServiceHasASetupButCannotRebuild(t *testing.T) {
 		s := fetchAs[wire.Service](n, clientToken, "PUT", qwenPath, serviceWith(submitSetup("")))
 		wantSame(t, s.Setup, "make\nmake install")
 		wantSame(t, c.job(1).Setup, s.Setup)
+	})
+}
+
+func TestOthersSeeOnlyThatAJobHasASetup(t *testing.T) {
+	withSetups(t, func(t *testing.T, c *cluster, n *node) {
+		n.submit(submitSetup(""))
+		n.submit(submitTrue)
+		for id, want := range map[string]string{"j-1": privateSetup, "j-2": ""} {
+			wantSame(t, fetchAs[wire.JobView](n, viewerToken, "GET", "/v1/jobs/"+id, "").Job.Setup, want)
+		}
+	})
+}
+
+func TestAnAdministratorRequeuesAJobWithoutSeeingOrLosingItsSetup(t *testing.T) {
+	withSetups(t, func(t *testing.T, c *cluster, n *node) {
+		n.submit(submitSetup(""))
+		c.start(1)
+		wantSame(t, fetchAs[wire.Job](n, adminToken, "POST", "/v1/jobs/j-1/requeue", `{"submitter":"root"}`).Setup, privateSetup)
+		c.finish(1, model.EndKilled, 143, "")
+		j := fetchAs[wire.JobView](n, clientToken, "GET", "/v1/jobs/j-1", "").Job
+		wantSame(t, fmt.Sprintf("%d %q", j.Requeues, j.Setup), `1 "make\nmake install"`)
+	})
+}
+
+func TestAServiceKeepsItsPrivateSetupWhenItIsChangedAndRestarted(t *testing.T) {
+	withSetups(t, func(t *testing.T, c *cluster, n *node) {
+		const setup = "make\nmake install"
+		fetchAs[wire.Service](n, clientToken, "PUT", qwenPath, serviceWith(submitSetup("")))
+		c.start(1)
+		wantSame(t, fetchAs[wire.Service](n, clientToken, "POST", qwenPath+"/change", ofAnn(`"share":["bob"]`)).Setup, setup)
+		wantSame(t, fetchAs[wire.Service](n, adminToken, "POST", qwenPath+"/stop", `{"submitter":"root"}`).Setup, privateSetup)
+		c.finish(1, model.EndKilled, 143, "")
+		s := fetchAs[wire.Service](n, clientToken, "POST", qwenPath+"/start", `{"submitter":"ann@box"}`)
+		wantSame(t, s.Job, "j-2")
+		wantSame(t, c.job(2).Setup, setup)
 	})
 }
 

@@ -13,8 +13,8 @@ import (
 
 // publicFields lists the fields of commands and their nested structs whose values any user may see
 // in rc raft log and rc audit. All other fields are private. Add a field only if the API already
-// shows it to all users. Never add environment variables, the names or hashes of results, or an
-// Identity, which contains part of a token's hash.
+// shows it to all users. Never add environment variables, a setup script, the names or hashes of
+// results, or an Identity, which contains part of a token's hash.
 var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.AgentContact](): "Host Instance",
 	reflect.TypeFor[command.AgentRegister](): `Host MachineID BootID Instance Devices Jobs Proof RequireManualClear Protocol Faults Replaced Slots
@@ -95,7 +95,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[model.JobSpec](): `Kind Pinned Selector Command Cwd Submitter ClientKey Priority MaxRuntimeS IdleTimeoutS Stdio Note NoWait
 		Hold SessionS StartWithinMS SessionQueue ClientCwd ClientVenv Count Hosts Retries Of Files Image Mounts
 		Entrypoint NoEntrypoint Pull Notify Bundle After Name NoGPU MemoryBytes CPUs Requeue Preemptible KeepS
-		NoResults From Resume ResumeSaved Secrets Serves Merge Screen Setup Rebuild VolumeSubdir`,
+		NoResults From Resume ResumeSaved Secrets Serves Merge Screen Rebuild VolumeSubdir`,
 	reflect.TypeFor[model.KV]():           "Key Value",
 	reflect.TypeFor[model.MissingPath]():  "Index",
 	reflect.TypeFor[model.MissingPaths](): "First More",
@@ -123,11 +123,22 @@ func isPublic(t reflect.Type, field string) bool {
 // on-disk log history. The line may have been truncated in the middle of the paths.
 var journalPaths = regexp.MustCompile(`from_paths=\[\{.*?(\}\]|$)`)
 
-// publicSummary removes the private paths that journalPaths matches from a command's stored
-// summary.
+// quotedValue matches a quoted value of a summary, which may have been truncated inside the value.
+const quotedValue = `"(?:[^"\\]|\\.)*"?`
+
+// journalSetup matches the setup scripts that versions up to 0.10.0 wrote to the on-disk log
+// history. Its group matches the other values that can contain quotes, so that text inside them,
+// such as the argument setup=fast of a command, is not mistaken for a field.
+var journalSetup = regexp.MustCompile(` setup=(?:` + quotedValue + `|\S*[^\s}\]])|(` + quotedValue + `| client_key=\S*)`)
+
+// publicSummary removes the private values that journalSetup and journalPaths match from a
+// command's stored summary.
 func publicSummary(summary string) string {
-	if !strings.Contains(summary, "from_paths=[") {
-		return summary
+	if strings.Contains(summary, " setup=") {
+		summary = journalSetup.ReplaceAllString(summary, "$1")
 	}
-	return journalPaths.ReplaceAllString(summary, "from_paths")
+	if strings.Contains(summary, "from_paths=[") {
+		summary = journalPaths.ReplaceAllString(summary, "from_paths")
+	}
+	return summary
 }

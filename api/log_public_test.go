@@ -43,6 +43,33 @@ func TestPathsInTheJournalOfAnOlderVersionAreHidden(t *testing.T) {
 	}
 }
 
+func TestTheLogStoresNoSetup(t *testing.T) {
+	spec := model.JobSpec{Name: "train", Setup: secret, Rebuild: true}
+	wantSame(t, summary(command.Command{Body: &command.JobEnqueue{Jobs: []model.JobSpec{spec}}}), "jobs=[{name=train rebuild}]")
+	wantSame(t, summary(command.Command{Body: &command.ServiceSet{Spec: spec}}), "spec={name=train rebuild}")
+}
+
+func TestSetupInTheJournalOfAnOlderVersionIsHidden(t *testing.T) {
+	for stored, want := range map[string]string{
+		`jobs=[{name=a setup="pip install x" rebuild}] request=1`:     `jobs=[{name=a rebuild}] request=1`,
+		`jobs=[{name=a setup=./in${X}stall}] request=1`:               `jobs=[{name=a}] request=1`,
+		`spec={name=a setup="echo \"x y\" }] z\\"} share="bob"`:       `spec={name=a} share="bob"`,
+		`jobs=[{name=a setup="x y"} {name=b setup=z}]`:                `jobs=[{name=a} {name=b}]`,
+		`jobs=[{name=a setup="echo from_paths=[{ x }] y"}]`:           `jobs=[{name=a}]`,
+		`jobs=[{name=a setup="pip install -i https://ann:pa…`:         `jobs=[{name=a`,
+		`jobs=[{name=a setup="echo x \…`:                              `jobs=[{name=a`,
+		`jobs=[{name=a setup=./inst… request=1`:                       `jobs=[{name=a request=1`,
+		`jobs=[{command="train setup=fast"}]`:                         `jobs=[{command="train setup=fast"}]`,
+		`jobs=[{command="train setup=" setup="x y"}]`:                 `jobs=[{command="train setup="}]`,
+		`jobs=[{command="train" client_key=a"b setup="x y" rebuild}]`: `jobs=[{command="train" client_key=a"b rebuild}]`,
+	} {
+		lines, _ := LogFilter{}.lines(&journal.Entry{Lines: []journal.Line{{Kind: "job.enqueue", Summary: stored}}})
+		if len(lines) != 1 || lines[0].Summary != want {
+			t.Errorf("%q is shown as %+v, want %q", stored, lines, want)
+		}
+	}
+}
+
 func TestEachPublicFieldExists(t *testing.T) {
 	for of, names := range publicFields {
 		for name := range strings.FieldsSeq(names) {

@@ -252,14 +252,16 @@ func (v *view) showService(r *http.Request, who Identity) (any, error) {
 }
 
 // wireService returns a service's API representation. Only the owner and administrators see the
-// program's listening address, because connecting to it directly requires no token.
+// program's listening address, because connecting to it directly requires no token. Only the owner
+// sees the setup script.
 func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 	out := wire.Service{
 		Name: s.Name, Owner: s.Spec.Submitter, State: s.State.String(), Reason: s.Reason, Since: wireTime(s.SinceMS),
-		Path: wire.ServicePrefix + s.Name + "/", Command: append([]string{}, s.Spec.Command...), Image: s.Spec.Image, Setup: s.Spec.Setup,
+		Path: wire.ServicePrefix + s.Name + "/", Command: append([]string{}, s.Spec.Command...), Image: s.Spec.Image,
 		Ready: s.Spec.Serves.Ready, YieldAfterSeconds: s.Spec.Serves.YieldAfterMS / 1000, Share: s.Share,
 		FailedStarts: int(s.FailedStarts), StoppedBy: s.StoppedBy, StopReason: s.StopReason,
 	}
+	out.Setup = shownSetup(s.Spec.Setup, s.OwnedBy(who.Scope, ""))
 	if s.StoppedBy == "" && s.State == model.ServiceStopped {
 		out.StoppedBy, out.StopReason = oldtext.Stop(s.Reason)
 	}

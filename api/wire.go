@@ -39,8 +39,8 @@ func workerID(host string) string {
 	return ident.WorkerID(host)
 }
 
-// wireJob returns the public form of a job for a caller. Environment values are often secrets, so
-// only callers with the token of the submitter receive them. Others receive the names.
+// wireJob returns the public form of a job for a caller. Environment values and setup scripts often
+// contain secrets, so only callers with the token of the submitter receive them.
 func wireJob(who Identity, j *model.Job) wire.Job {
 	out := wire.Job{
 		ID:                 j.ID(),
@@ -67,7 +67,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		FinishedAt:         optionalTime(j.FinishedAtMS),
 		LateExitCode:       optionalCode(j.LateExitCode),
 		ProgramMissing:     j.ProgramMissing,
-		Setup:              j.Setup,
+		Setup:              shownSetup(j.Setup, j.OwnedBy(who.Scope, "")),
 		Rebuild:            j.Rebuild,
 		SetupFailed:        j.SetupFailed,
 		SessionSeconds:     j.SessionS,
