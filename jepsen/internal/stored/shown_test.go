@@ -56,6 +56,23 @@ type shown struct {
 	Checkout   *checkout    `json:"checkout,omitempty"`   // from feature level 9 on
 }
 
+// These match a job's setup script in a response, and in the JSON form of a log entry's summary.
+var (
+	setupField     = regexp.MustCompile(`"setup":"[^"]*"`)
+	setupInSummary = regexp.MustCompile(` setup=\\"[^"]*"`)
+)
+
+// hideSetups removes the setup scripts that versions up to 0.10.0 showed to an administrator. Login
+// keeps them, because it has the owner's view.
+func (s *shown) hideSetups() {
+	for path, response := range s.API {
+		s.API[path] = setupField.ReplaceAllString(response, `"setup":"(private)"`)
+	}
+	for args, output := range s.Offline {
+		s.Offline[args] = setupInSummary.ReplaceAllString(output, "")
+	}
+}
+
 type exchange struct {
 	Request  string `json:"request"`
 	Response string `json:"response"`
