@@ -21,17 +21,13 @@ func addEnv(out *wire.Job, who Identity, j *model.Job, spec *model.JobSpec) {
 	}
 }
 
-// privateSetup replaces a setup script for everyone but its owner. It is not empty, so that a
-// program that copies it into a submission gets a failed build, not a job without its environment.
-const privateSetup = "(private)"
-
 // shownSetup returns the setup script of a job or service as a caller may see it. Like environment
 // variables, a script can contain credentials, such as the password of a package index.
 func shownSetup(setup string, isOwner bool) string {
 	if isOwner || setup == "" {
 		return setup
 	}
-	return privateSetup
+	return wire.PrivateSetup
 }
 
 // checkOuterSecrets checks new jobs that are to run inside an existing job or GPU reservation (the

@@ -71,7 +71,7 @@ func TestOthersSeeOnlyThatAJobHasASetup(t *testing.T) {
 	withSetups(t, func(t *testing.T, c *cluster, n *node) {
 		n.submit(submitSetup(""))
 		n.submit(submitTrue)
-		for id, want := range map[string]string{"j-1": privateSetup, "j-2": ""} {
+		for id, want := range map[string]string{"j-1": wire.PrivateSetup, "j-2": ""} {
 			wantSame(t, fetchAs[wire.JobView](n, viewerToken, "GET", "/v1/jobs/"+id, "").Job.Setup, want)
 		}
 	})
@@ -81,7 +81,7 @@ func TestAnAdministratorRequeuesAJobWithoutSeeingOrLosingItsSetup(t *testing.T) 
 	withSetups(t, func(t *testing.T, c *cluster, n *node) {
 		n.submit(submitSetup(""))
 		c.start(1)
-		wantSame(t, fetchAs[wire.Job](n, adminToken, "POST", "/v1/jobs/j-1/requeue", `{"submitter":"root"}`).Setup, privateSetup)
+		wantSame(t, fetchAs[wire.Job](n, adminToken, "POST", "/v1/jobs/j-1/requeue", `{"submitter":"root"}`).Setup, wire.PrivateSetup)
 		c.finish(1, model.EndKilled, 143, "")
 		j := fetchAs[wire.JobView](n, clientToken, "GET", "/v1/jobs/j-1", "").Job
 		wantSame(t, fmt.Sprintf("%d %q", j.Requeues, j.Setup), `1 "make\nmake install"`)
@@ -94,7 +94,7 @@ func TestAServiceKeepsItsPrivateSetupWhenItIsChangedAndRestarted(t *testing.T) {
 		fetchAs[wire.Service](n, clientToken, "PUT", qwenPath, serviceWith(submitSetup("")))
 		c.start(1)
 		wantSame(t, fetchAs[wire.Service](n, clientToken, "POST", qwenPath+"/change", ofAnn(`"share":["bob"]`)).Setup, setup)
-		wantSame(t, fetchAs[wire.Service](n, adminToken, "POST", qwenPath+"/stop", `{"submitter":"root"}`).Setup, privateSetup)
+		wantSame(t, fetchAs[wire.Service](n, adminToken, "POST", qwenPath+"/stop", `{"submitter":"root"}`).Setup, wire.PrivateSetup)
 		c.finish(1, model.EndKilled, 143, "")
 		s := fetchAs[wire.Service](n, clientToken, "POST", qwenPath+"/start", `{"submitter":"ann@box"}`)
 		wantSame(t, s.Job, "j-2")

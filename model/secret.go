@@ -98,7 +98,7 @@ func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 		return fmt.Errorf("the command contains the value of the secret %.100s, and all users can read it; let the job read the variable, as in: sh -c 'program \"$%[1]s\"'", name)
 	}
 	if name := s.secretIn(singleSpaced(job.Setup), singleSpaced); name != "" {
-		return fmt.Errorf("the set-up contains the value of the secret %.100s, and all users can read it; write \"$%[1]s\" in its place, and put the set-up in single quotes", name)
+		return fmt.Errorf("the set-up contains the value of the secret %.100s, and would store it with the job; write \"$%[1]s\" in its place, and put the set-up in single quotes", name)
 	}
 	names := slices.Sorted(maps.Keys(job.Env))
 	err := cmp.Or(

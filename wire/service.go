@@ -43,7 +43,7 @@ type Service struct {
 
 	Command           []string `json:"command"`
 	Image             string   `json:"image,omitempty"`
-	Setup             string   `json:"setup,omitempty"`               // see SubmitRequest
+	Setup             string   `json:"setup,omitempty"`               // see SubmitRequest and PrivateSetup
 	Ready             string   `json:"ready,omitempty"`               // see ServiceRequest
 	YieldAfterSeconds int64    `json:"yield_after_seconds,omitempty"` // see ServiceRequest
 	Share             []string `json:"share,omitempty"`               // see ServiceRequest
@@ -119,3 +119,8 @@ type ServiceStopRequest struct {
 	ServiceChange
 	Reason string `json:"reason,omitempty"` // as in KillRequest
 }
+
+// PrivateSetup replaces the setup script of a job or service for everyone but its owner. It is not
+// empty, so that a program that copies it into a submission gets a failed build, not a job without
+// its environment.
+const PrivateSetup = "(private)"

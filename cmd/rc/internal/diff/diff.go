@@ -187,14 +187,11 @@ func (c *comparison) readArray(ctx context.Context, id string) (*subject, error)
 	return s, err
 }
 
-// privateSetup is what the API returns in place of another user's setup script.
-const privateSetup = "(private)"
-
 // checkOwner refuses the job of another user. The controllers withhold its files, variables and
 // setup script, so a comparison would be wrong.
 func (c *comparison) checkOwner(ctx context.Context, s *subject) error {
 	sameName := c.owner == "" || c.owner == s.job.Submitter
-	withheld := len(s.job.EnvNames) > 0 || s.job.Setup == privateSetup
+	withheld := len(s.job.EnvNames) > 0 || s.job.Setup == wire.PrivateSetup
 	if sameName && !withheld {
 		return nil
 	}

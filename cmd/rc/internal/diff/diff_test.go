@@ -243,7 +243,7 @@ func TestSecretsThatNoJobNamesAreHiddenToo(t *testing.T) {
 // Tokens without a name can claim the submitter's name. Two withheld scripts would look the same.
 func TestAJobWhoseSetupIsWithheldIsNotCompared(t *testing.T) {
 	c := &comparison{owner: "ann"}
-	for setup, wantRefusal := range map[string]bool{"": false, "make": false, privateSetup: true} {
+	for setup, wantRefusal := range map[string]bool{"": false, "make": false, wire.PrivateSetup: true} {
 		err := c.checkOwner(t.Context(), &subject{job: &wire.Job{Submitter: "ann", Setup: setup}})
 		if (err != nil) != wantRefusal {
 			t.Errorf("setup %q: got the error %v, want a refusal: %t", setup, err, wantRefusal)
