@@ -93,7 +93,7 @@ func currentPrograms(t *testing.T) e2e.Binaries {
 	must(t, err)
 	program := string(data)
 	// Each replacement has the same length as the original, so that the binary stays valid.
-	for path, missing := range map[string]string{"/etc/machine-id": "/dev/null/no-id", "/etc/passwd": "/dev/null/x"} {
+	for path, missing := range map[string]string{"/etc/machine-id": "/dev/null/no-id", "/etc/passwd": "/proc/no/db"} {
 		if !strings.Contains(program, path) {
 			t.Fatalf("rcd does not contain %q; find another way to hide that file from the agent", path)
 		}
