@@ -107,9 +107,12 @@ func (v *againCmd) check(a *app) error {
 // variables returns the variables that the flags set. It comes before the other checks, whose messages quote the
 // command line.
 func (v *againCmd) variables(a *app) (map[string]string, error) {
+	asTyped := a.typedJob(v.Command, v.Each, v.containerFlags)
+	var assignments []string
 	if v.Entrypoint == nil {
-		v.Env = append(v.Env, takeAssignments(new([]string), &a.command, nil)...)
+		assignments = takeAssignments(new([]string), &a.command, nil)
 	}
+	v.Env = append(v.Env, assignments...)
 	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {
 		return nil, err
@@ -124,7 +127,7 @@ func (v *againCmd) variables(a *app) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return env, job.CheckSecretsUnshown(secrets, slices.Concat(v.Command, a.command), v.Each)
+	return env, cmp.Or(asTyped.checkTokens(len(assignments), env, secrets), job.CheckSecretsUnshown(secrets, slices.Concat(v.Command, a.command), v.Each))
 }
 
 // changes returns what the flags change. env is the result of variables.

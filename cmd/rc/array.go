@@ -75,6 +75,9 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 	if v.each, err = array.ParseEach(v.Each, os.Stdin); err != nil {
 		return err
 	}
+	if err := job.FindTokens(os.Environ(), env).CheckAxes(v.each.Axes); err != nil { // before --explain prints them
+		return err
+	}
 	for _, axis := range v.each.Axes { // those of files are known only now
 		if err := job.CheckSecretsUnshown(v.secrets, nil, append([]string{axis.Name}, axis.Values...)); err != nil {
 			return err

@@ -35,6 +35,9 @@ func (v *killCmd) options(by string) client.KillOptions {
 func (v *killCmd) Run(a *app, c *client.Client) error {
 	a.ctx = overload.Urgent(a.ctx)
 	by, all := human.FirstOf(v.As, a.conf.Submitter), v.Mine || v.User != "" || v.Name != ""
+	if err := job.CheckPublic("the reason", v.Reason); err != nil {
+		return err
+	}
 	if err := model.CheckKillReason(v.options(by).Reason); err != nil {
 		return &failure.Usage{Text: err.Error()}
 	}

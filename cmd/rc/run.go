@@ -135,9 +135,12 @@ func (v *runCmd) check() error {
 // variables applies the file of the project, returns the environment of the job, and sets v.secrets.
 // It comes before the other checks, whose messages quote the command line.
 func (v *runCmd) variables(a *app) (map[string]string, error) {
+	asTyped := a.typedJob(v.Command, v.Each, v.containerFlags)
+	var assignments []string
 	if v.Entrypoint == nil {
-		v.Env = append(v.Env, takeAssignments(&v.Command, &a.command, v.Each)...)
+		assignments = takeAssignments(&v.Command, &a.command, v.Each)
 	}
+	v.Env = append(v.Env, assignments...)
 	env, err := a.fileVariables(v.EnvFile, v.Env)
 	if err != nil {
 		return nil, err
@@ -152,6 +155,9 @@ func (v *runCmd) variables(a *app) (map[string]string, error) {
 		env[model.GraceSignalEnv] = string(v.GraceSignal)
 	}
 	if v.secrets, err = job.TakeSecrets(v.Secret, env); err != nil {
+		return nil, err
+	}
+	if err := asTyped.checkTokens(len(assignments), env, v.secrets); err != nil {
 		return nil, err
 	}
 	v.warnOfVariables(a, env)

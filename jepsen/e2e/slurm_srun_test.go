@@ -79,18 +79,19 @@ func TestSrunStartsTasksInsideItsJob(t *testing.T) {
 				"0/3 0 0/2 0/2 1234 0 1\n1/3 1 0/2 0/2 1234 0 1\n2/3 0 1/2 1/2 1234 0 1\n0/1 0 0/1 1/2 1234 1 1\nnew 1234\n0\n1\n", "-N", "2", "--gpus-per-node", "1", "-n", "3")
 		},
 		"exported secrets": func(t *testing.T) {
-			const token, key = "hf_0123456789", "first line\nsecond line"
-			j := c.prints(t, `echo $HF_TOKEN $SHORT_KEY $MODEL; printf ${HF_TOKEN:0:6}; echo between >&2; echo ${HF_TOKEN:6}
-				srun printenv HF_TOKEN; srun -o task-%t printenv HF_TOKEN; srun -n1 -N1 -l printenv SSH_KEY; printf hf_01`,
-				token+" 1234567 large-model\n"+strings.Repeat(token+"\n", 3)+"0: first line\n0: second line\nhf_01",
-				"-N", "2", "--gpus-per-node", "1", "--export", "ALL,SHORT_KEY=1234567,MODEL=large-model,HF_TOKEN="+token+",SSH_KEY="+key)
+			const token, key = "hf_4f1c9a7e5b2d8c3a", "b3BlbnNzaC1rZXk line\ndjEAAAAABG5vbmU line"
+			stars := strings.Repeat("*", len(token))
+			j := c.prints(t, `echo $HF_TOKEN $SHORT_KEY $LABEL_KEY; printf ${HF_TOKEN:0:6}; echo between >&2; echo ${HF_TOKEN:6}
+				srun printenv HF_TOKEN; srun -o task-%t printenv HF_TOKEN; srun -n1 -N1 -l printenv SSH_KEY; printf hf_4f`,
+				token+" 1234567 large-model\n"+strings.Repeat(token+"\n", 3)+"0: b3BlbnNzaC1rZXk line\n0: djEAAAAABG5vbmU line\nhf_4f",
+				"-N", "2", "--gpus-per-node", "1", "--export", "ALL,SHORT_KEY=1234567,LABEL_KEY=large-model,HF_TOKEN="+token+",SSH_KEY="+key)
 			j.wantFile("task-1", token+"\n")
 			logs := j.ends("succeeded")
-			for part, count := range map[string]int{token: 0, " line": 0, "*************": 6, " 1234567 large-model\n": 1, "hf_01": 1} {
+			for part, count := range map[string]int{token: 0, " line": 0, stars: 8, " 1234567 large-model\n": 1, "hf_4f": 1} {
 				j.want(fmt.Sprintf("number of %q in %q", part, logs), fmt.Sprint(strings.Count(logs, part)), fmt.Sprint(count))
 			}
 			j = submitBatch(t, c, "echo $HF_TOKEN >&2", "-e", "/dev/stdout", "--export", "ALL,HF_TOKEN="+token)
-			j.want("rc logs", j.ends("succeeded"), "*************\n")
+			j.want("rc logs", j.ends("succeeded"), stars+"\n")
 		},
 		"TMPDIR": func(t *testing.T) {
 			const script = `usable='[ -d "$TMPDIR" -a -w "$TMPDIR" ] && echo usable'

@@ -2,5 +2,6 @@
 // ambiguous lines. Errors and warnings never quote the file, not even a variable name, because what
 // looks like a name may be part of a multiline secret.
 //
-// Start with Read in envfile.go. value.go handles quotes and comments.
+// Start with Read in envfile.go. value.go handles quotes and comments. token.go decides which
+// variables hold tokens.
 package envfile

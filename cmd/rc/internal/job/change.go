@@ -16,6 +16,9 @@ import (
 // Change changes a queued job or the queued members of an array, and describes the result. The job is nil
 // for an array.
 func (c Cluster) Change(ctx context.Context, id string, o client.ChangeOptions) (*wire.Job, string, error) {
+	if err := CheckPublic("the name", valueOf(o.Name)); err != nil {
+		return nil, "", err
+	}
 	if describe.IsArrayID(id) {
 		a, err := c.Client.ChangeArray(ctx, id, o)
 		if err != nil {

@@ -56,7 +56,8 @@ func TakeSecrets(names []string, env map[string]string) (*model.JobSpec, error) 
 
 // UnmaskedSecrets returns the sorted names of the variables that seem to be secrets, and that --secret
 // would accept in addition to these secrets. A variable that contains such a value counts, too, such
-// as a URL with a password: a submit is refused without it.
+// as a URL with a password: a submit is refused without it. The guess includes weak passwords, which
+// are not tokens, so use it only to advise or to hide, never to refuse or to change a job's logs.
 func UnmaskedSecrets(env map[string]string, secrets []string) (names []string) {
 	all := slices.Sorted(maps.Keys(env))
 	add := func(name string) {

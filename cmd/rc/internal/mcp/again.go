@@ -109,6 +109,9 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 	if err != nil {
 		return nil, err
 	}
+	if err := checkCommandTokens(in.Command, in.Env); err != nil {
+		return nil, err
+	}
 	again.Secret = t.secrets.value
 	wait, requestID := in.WaitArgs, in.RequestID
 	var hold *wire.JobView

@@ -215,6 +215,9 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	if p.Fetch && in.Sync == "" {
 		return nil, &failure.Usage{Text: "fetch needs sync as its destination; without sync, call the fetch tool with dir afterward"}
 	}
+	if err := checkCommandTokens(in.Command, p.env()); err != nil {
+		return nil, err
+	}
 	members, warnings, err := in.members()
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -75,4 +76,22 @@ func checkNotInEnv(names []string, env map[string]string) error {
 		}
 	}
 	return nil
+}
+
+// checkCommandTokens refuses a token in the argument command, with advice that an agent can follow.
+// env has the job's variables.
+func checkCommandTokens(command string, env map[string]string) error {
+	found := job.FindTokens(os.Environ(), env).In(command)
+	if found == nil {
+		return nil
+	}
+	token := found[0]
+	advice := fmt.Sprintf(`write "$%s" in its place`, token.Name)
+	switch {
+	case !token.Passable():
+		advice = "ask the user to export it under another name for rc mcp --secret"
+	case !token.InJob():
+		advice += "; the job receives the variable if the user starts this server with rc mcp --secret " + token.Name
+	}
+	return &failure.Usage{Text: found.Revealed("the command") + "; " + advice}
 }

@@ -32,6 +32,14 @@ type given struct {
 	hasValue bool
 }
 
+// word returns the option as one word of a command line.
+func (o given) word() string {
+	if o.hasValue {
+		return "--" + o.long + "=" + o.value
+	}
+	return "--" + o.long
+}
+
 // getopt reads a command line as Slurm does, with the rules of getopt_long: short options can be combined, and long
 // ones abbreviated. With stopAtWord, the options end at the first other word; otherwise they can follow it.
 func getopt(known []option, args []string, stopAtWord bool) (options []given, words []string, err error) {

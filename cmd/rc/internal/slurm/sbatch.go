@@ -29,6 +29,9 @@ func (c *Call) sbatch(ctx context.Context) error {
 		return err
 	}
 	r, err := c.readSubmission(s, options, words)
+	if err == nil {
+		err = c.checkTokens(r, options)
+	}
 	if err != nil {
 		return err
 	}

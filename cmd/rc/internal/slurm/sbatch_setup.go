@@ -55,6 +55,6 @@ func (r *submission) addSetup(o *client.SubmitOptions) {
 			env[name] = value
 		}
 	}
-	o.Secrets = job.UnmaskedSecrets(env, nil) // the output of the script hides them, too
+	o.Secrets = job.FindTokens(nil, env).Holders(env) // the logs of the script mask them, too
 	maps.Copy(o.Env, env)
 }

@@ -130,6 +130,9 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 		return err
 	}
 	r, err := q.submission(c, command)
+	if err == nil {
+		err = c.checkTokens(r, options)
+	}
 	connect := sync.OnceValues(func() (job.Cluster, error) { return c.connectToSubmit(true) })
 	if err == nil && len(s.problems) == 0 {
 		err = r.resolve(ctx, s, connect)
@@ -183,13 +186,10 @@ func (q outsideRequest) submission(c *Call, command []string) (*submission, erro
 	}
 	var args []string
 	for _, o := range q.step {
-		switch {
-		case r.Terminal && o.long != "unbuffered" && o.long != "quiet":
+		if r.Terminal && o.long != "unbuffered" && o.long != "quiet" {
 			q.job.ignore("--%s (with --pty)", o.long)
-		case o.hasValue:
-			args = append(args, "--"+o.long+"="+o.value)
-		default:
-			args = append(args, "--"+o.long)
+		} else {
+			args = append(args, o.word())
 		}
 	}
 	for _, word := range slices.Concat(args, []string{"--"}, command) {
