@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -14,8 +15,11 @@ func TestSrunOutsideOfAJobRunsOnTheClientsStreams(t *testing.T) {
 	me := slurmUser{c, t, c.SharedDir(), ClientToken}
 	me.want("echo in | srun -Q -N2 --gres=gpu:1 -l cat | sort", "0: in 1: in")
 	const token = "hf_4f1c9a7e5b2d8c3a"
-	me.want("HF_TOKEN="+token+" LABEL_KEY=sentiment srun -Q printenv HF_TOKEN LABEL_KEY | cat; ls", token+" sentiment")
-	me.want("export HF_TOKEN="+token+`; eval "$(srun -Q printf '[%s]' "it's $HF_TOKEN" 2>&1 | sed 's/.*: rc srun/srun/')"`, "[it's "+token+"]")
+	me.want("HF_TOKEN="+token+" LABEL_KEY=sentiment srun -Q printenv HF_TOKEN LABEL_KEY | tr -d '*'; ls", "sentiment")
+	me.want("export HF_TOKEN="+token+"; srun -Q test $HF_TOKEN", "")
+	if list := c.MustRC("jobs", "-o", "json"); !strings.Contains(list, "srun") || strings.Contains(list, token) {
+		t.Errorf("want the jobs of srun without their arguments:\n%s", list)
+	}
 	me.want(`srun -Q -t 5 sh -c 'scontrol show job $SLURM_JOB_ID' | grep -o -e BatchFlag=. -e TimeLimit=........ -e Command=sh -e StdOut`,
 		"BatchFlag=0 TimeLimit=00:05:00 Command=sh")
 	me.want("srun -Q -J endless yes 2>/dev/null | head -n 1", "y")

@@ -30,7 +30,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 	}
 	r, err := c.readSubmission(s, options, words)
 	if err == nil {
-		err = c.checkTokens(r, options)
+		err = c.checkTokens(r)
 	}
 	if err != nil {
 		return err

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSbatchAndSrunRefuseATokenInTheCommandLine(t *testing.T) {
+func TestSbatchAndSrunRefuseATokenOnlyInTheName(t *testing.T) {
 	const token = "hf_s3cret4f1c9a7e5b2d"
 	for _, name := range []string{"HOME", "XDG_CONFIG_HOME"} { // where a login would be
 		t.Setenv(name, t.TempDir())
@@ -14,9 +14,9 @@ func TestSbatchAndSrunRefuseATokenInTheCommandLine(t *testing.T) {
 		words []string
 		want  string // part of the error; "": accepted
 	}{
-		{[]string{"sbatch", "-t5", "--wrap", "train --key " + token}, `: rc sbatch --test-only --time=5 --wrap 'train --key "$HF_TOKEN"'`},
-		{[]string{"srun", "-n2", "train", token}, `: rc srun --test-only --ntasks=2 sh -c 'exec train "$HF_TOKEN"'`},
-		{[]string{"srun", "--export=NONE", "train", token}, "add HF_TOKEN to --export"},
+		{[]string{"sbatch", "--wrap", "train --key " + token}, ""},
+		{[]string{"srun", "-n2", "train", token}, ""},
+		{[]string{"srun", "-J", token, "train"}, "the job name contains the value of HF_TOKEN"},
 		{[]string{"sbatch", "-J", token, "--wrap", "train"}, "the job name contains the value of HF_TOKEN"},
 		{[]string{"sbatch", "--wrap", `train "$HF_TOKEN" sentiment`}, ""},
 		{[]string{"srun", "--export=ALL,OTHER=" + token, "train", "sentiment"}, ""},
@@ -27,7 +27,7 @@ func TestSbatchAndSrunRefuseATokenInTheCommandLine(t *testing.T) {
 			Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
 		}
 		accepted := call.Run(t.Context(), nil) == 0
-		if got := out.String(); accepted != (c.want == "") || !strings.Contains(got, c.want) || strings.Contains(got, token) {
+		if got := out.String(); accepted != (c.want == "") || !strings.Contains(got, c.want) || (!accepted && strings.Contains(got, token)) {
 			t.Errorf("%q: got %q, want %q", c.words, got, c.want)
 		}
 	}

@@ -131,7 +131,7 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 	}
 	r, err := q.submission(c, command)
 	if err == nil {
-		err = c.checkTokens(r, options)
+		err = c.checkTokens(r)
 	}
 	connect := sync.OnceValues(func() (job.Cluster, error) { return c.connectToSubmit(true) })
 	if err == nil && len(s.problems) == 0 {
