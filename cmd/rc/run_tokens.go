@@ -21,7 +21,8 @@ type typedJob struct {
 	toEntrypoint bool
 }
 
-// typedJob must be called before takeAssignments. parsed is as for program.
+// typedJob returns the command line as typed. Call it before takeAssignments, which removes leading
+// assignments. parsed is as for program.
 func (a *app) typedJob(parsed, each []string, container containerFlags) typedJob {
 	t := typedJob{flags: a.args[:len(a.args)-len(parsed)], command: slices.Concat(parsed, a.command), each: each}
 	if len(parsed) > 0 && a.command != nil {

@@ -29,7 +29,7 @@ var readablePart = sync.OnceValue(func() *regexp.Regexp {
 // pathStart matches the first directory of a path. A slash alone proves nothing, because base64
 // contains slashes.
 var pathStart = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(?:~\w*|\.[a-z.]*|[A-Za-z]:|(?:/[A-Za-z]|[a-z])[a-z]{2}[a-z0-9_.-]*)[/\\]`)
+	return regexp.MustCompile(`^(?:~\w*|\.[a-z.]*|[A-Za-z]:|(?:s3|gs):|/[a-z]|\d{4}|(?:/[A-Za-z]|[a-z])[a-z]{2}[a-z0-9_.-]*)[/\\]`)
 })
 
 // IsToken reports whether an environment variable holds a token: its name is usual for a secret,

@@ -32,6 +32,9 @@ func TestATokenIsALongRandomValueWithASecretsName(t *testing.T) {
 		"SSH_KEY=~/.ssh/3f2b8c1e9d4a4e7b":                   false,
 		"SSH_KEY=../3f2b8c1e9d4a4e7b":                       false,
 		`SSH_KEY=C:\keys\3f2b8c1e9d4a4e7b`:                  false,
+		"SSH_KEY=/u/ann/3f2b8c1e9d4a4e7b":                   false,
+		"S3_KEY=s3://bucket/3f2b8c1e9d4a4e7b/model.pt":      false,
+		"S3_KEY=2024/3f2b8c1e9d4a4e7b.json":                 false,
 		"S3_KEY=runs/3f2b8c1e9d4a4e7b/model.pt":             false,
 	} {
 		name, value, _ := strings.Cut(pair, "=")

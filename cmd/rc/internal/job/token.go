@@ -165,8 +165,8 @@ func (tokens Tokens) Script(command []string, env map[string]string) string {
 	return strings.Join(words, " ")
 }
 
-// isPlainScript reports whether command is sh -c with a script in which a variable is expanded
-// wherever it stands.
+// isPlainScript reports whether command is sh -c with a script that has no quotes, escapes,
+// expansions or here-documents, so that a variable can be inserted anywhere.
 func isPlainScript(command []string) bool {
 	return len(command) == 3 && path.Base(command[0]) == "sh" && command[1] == "-c" && !strings.ContainsAny(command[2], "'\"\\`$<")
 }
