@@ -58,6 +58,7 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 		}
 		return nil, err
 	}
+	c.submitHints.inheritUmask(job)
 	if job.Serves != nil {
 		if c.queueSessionS > 0 { // an older client without --detach would kill the service's job on Ctrl-C
 			return nil, badRequest("%s is a job of the service %s, which continues without its client; add --detach to roll the service back", job.ID(), job.Serves.Service)
@@ -236,6 +237,7 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	case in.Failed && a.AllSucceeded():
 		return nil, badRequest("all members of array %s have succeeded; to run them again, omit --failed", a.ID())
 	}
+	c.submitHints.inheritUmask(a.First)
 	c.again = v.recorded(model.Repeat{Number: a.Number, Array: true, Failed: in.Failed})
 	answer, err := submit(ctx, c, v, a, in)
 	// Tell the user if someone has already rerun the array's failed jobs. Skip this for a retried

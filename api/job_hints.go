@@ -23,6 +23,12 @@ func submitHintsIn(r *http.Request) (submitHints, error) {
 		}
 		found[wire.HeaderScreen] = string(screen)
 	}
+	if umask := model.Umask(r.Header.Get(wire.HeaderUmask)); umask != "" {
+		if err := umask.Check(); err != nil {
+			return nil, badRequest("%s: %v", wire.HeaderUmask, err)
+		}
+		found[wire.HeaderUmask] = string(umask)
+	}
 	for _, name := range []string{wire.HeaderMerge, wire.HeaderSurvive} {
 		n, err := numberIn(r, name)
 		if err != nil {
@@ -33,6 +39,22 @@ func submitHintsIn(r *http.Request) (submitHints, error) {
 		}
 	}
 	return found, nil
+}
+
+// umask returns the submitter's umask, or "" if the cluster cannot store it yet.
+func (h submitHints) umask(v *view) model.Umask {
+	if v.FeatureLevel() < command.LevelUmask {
+		return ""
+	}
+	return model.Umask(h[wire.HeaderUmask])
+}
+
+// inheritUmask gives a resubmitted job the umask of the earlier one if the client has sent none.
+// The dashboard and Windows have no umask, and must not make private files readable.
+func (h submitHints) inheritUmask(earlier *model.Job) {
+	if h[wire.HeaderUmask] == "" && earlier.Umask != "" {
+		h[wire.HeaderUmask] = string(earlier.Umask)
+	}
 }
 
 // applySubmitHints enables the optional features that the client's headers asked for, on each job
@@ -51,6 +73,7 @@ func (s *server) applySubmitHints(ctx context.Context, requested submitHints, su
 	merge, survive := requested[wire.HeaderMerge] != "", requested[wire.HeaderSurvive] != ""
 	for i := range jobs {
 		j := &jobs[i]
+		j.Umask = requested.umask(v)
 		// The programs behind rc ssh and rc forward (OwnProgram) speak a protocol on stdout, which
 		// merging in stderr would corrupt.
 		j.Merge = merge && j.Kind == model.KindJob && !j.OwnProgram()

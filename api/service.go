@@ -121,6 +121,11 @@ func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.S
 	if c.compared, err = json.Marshal(in); err != nil {
 		return nil, err
 	}
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // for the feature level, which never decreases
+	if err != nil {
+		return nil, err
+	}
+	spec.Umask = c.submitHints.umask(v)
 	job := &command.JobEnqueue{Jobs: []model.JobSpec{spec}}
 	if err := s.checkAnyGPU(ctx, in.Job, c.request()); err != nil {
 		return nil, err

@@ -106,7 +106,7 @@ func (c *Client) AgainArray(ctx context.Context, id string, o AgainOptions, a Ag
 
 func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 	return &call{
-		method: http.MethodPost, path: path, in: in, headers: SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession, Merge: o.Merge, Survive: o.Survive, Screen: o.Screen}.headers,
+		method: http.MethodPost, path: path, in: in, headers: c.submitHeaders(SubmitOptions{StartBy: o.StartBy, QueueSession: o.QueueSession, Merge: o.Merge, Survive: o.Survive, Screen: o.Screen}),
 		requestID: cmp.Or(o.RequestID, NewRequestID()), retryTimeout: c.longRetryTimeout,
 	}
 }

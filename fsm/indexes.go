@@ -234,7 +234,7 @@ func jobBytes(j *model.Job) int64 {
 	}
 	n := rowBytes + len(j.Pinned) + len(j.Selector) + len(j.Cwd) + len(j.ClientCwd) + len(j.ClientVenv) + len(j.Submitter) +
 		len(j.Identity) + len(j.ClientKey) + len(j.Note) + len(j.KillBy) + len(j.EndReason) + len(j.Image) + len(j.Name) + len(j.Entrypoint) + len(j.Setup) + j.Mirror.Bytes()
-	n += j.Volumes.Bytes()
+	n += j.Volumes.Bytes() + len(j.Umask)
 	for _, args := range [][]string{j.Command, j.Mounts, j.Results, j.Secrets} {
 		for _, arg := range args {
 			n += argBytes + len(arg)

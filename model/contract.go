@@ -137,6 +137,9 @@ type JobSpec struct {
 	// VolumeSubdir, if set, is mounted in place of the root of each output volume. The state machine
 	// sets it for array members, and for jobs that resume one. See MemberSubdir.
 	VolumeSubdir string `cbor:"1011,keyasint,omitempty"`
+	// Umask is the submitter's. A host applies it only if the job runs in the submitter's own
+	// account, and an older host ignores it.
+	Umask Umask `cbor:"1460,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.

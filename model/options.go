@@ -59,6 +59,7 @@ const (
 	optScreen
 	optVolumes
 	optVolumeSubdir
+	optUmask
 )
 
 func (o option) when(set bool) option {
@@ -124,6 +125,7 @@ func (s *JobSpec) options() option {
 		optMirror.when(s.Mirror != nil) |
 		optVolumes.when(len(s.Volumes) > 0) |
 		optVolumeSubdir.when(s.VolumeSubdir != "") |
+		optUmask.when(s.Umask != "") |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -144,7 +146,7 @@ type refusal struct {
 // Sets of related options. Every kind of job accepts optsOfAll, except that a service cannot set
 // Kind.
 const (
-	optsOfAll       = optKind | optPinned | optSubmitter | optClientKey | optNote | optClientCwd | optClientVenv
+	optsOfAll       = optKind | optPinned | optSubmitter | optClientKey | optNote | optClientCwd | optClientVenv | optUmask
 	optsOfProcess   = optCommand | optCwd | optEnv | optSecrets | optIdleTimeout
 	optsOfImage     = optImage | optEntrypoint | optNoEntrypoint | optPull
 	optsOfContainer = optsOfImage | optMounts

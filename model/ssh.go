@@ -1,8 +1,9 @@
 package model
 
-// Environment variables in which rc ssh sends the client's working directory and Python virtual
-// environment. rc exec puts the same values in JobSpec.ClientCwd and ClientVenv.
+// Environment variables in which rc ssh sends the client's working directory, Python virtual
+// environment and umask. rc exec puts the same values in JobSpec.ClientCwd, ClientVenv and Umask.
 const (
-	SSHCwdEnv  = "RC_SSH_CWD"
-	SSHVenvEnv = "RC_SSH_VENV"
+	SSHCwdEnv   = "RC_SSH_CWD"
+	SSHVenvEnv  = "RC_SSH_VENV"
+	SSHUmaskEnv = "RC_SSH_UMASK"
 )

@@ -60,7 +60,7 @@ func (s *JobSpec) Validate() error {
 // replay unchanged, so the result for the existing fields must never change. A stricter rule
 // belongs in ValidateProcess or Validate.
 func (s *JobSpec) ValidateOptions() error {
-	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), s.checkSetup(), s.checkMirror(), s.checkVolumes(), s.Screen.Check(), s.checkAfter(), s.checkResults(), s.checkSecretNames(), CheckJobName(s.Name), s.checkRequirements(), CheckPriority(int(s.Priority)))
+	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), s.checkSetup(), s.checkMirror(), s.checkVolumes(), s.Screen.Check(), s.Umask.Check(), s.checkAfter(), s.checkResults(), s.checkSecretNames(), CheckJobName(s.Name), s.checkRequirements(), CheckPriority(int(s.Priority)))
 }
 
 // CheckPriority returns an error that wraps ErrPriority if a job cannot have this priority.

@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = LevelProblemTitles
+const lastLevel = LevelUmask
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -100,6 +100,7 @@ var fieldLevels = map[string]uint32{
 	"JobSpec.Merge": 6, "JobSpec.Setup": 6, "JobSpec.Rebuild": 6, "Outcome.SetupFailed": 6,
 	"Prepared.Missing": 6, "MissingPaths.First": 6, "MissingPaths.More": 6, "MissingPath.Index": 6, "MissingPath.Nearest": 6,
 	"Outcome.DiskFull": 10,
+	"JobSpec.Umask":    11,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

@@ -88,6 +88,9 @@ const LevelMirrorHome = 8
 
 func usesMirrorHome(s *model.JobSpec) bool { return s.Mirror != nil && s.Mirror.Home != "" }
 
+// LevelUmask is the first feature level at which a job can have its submitter's umask.
+const LevelUmask = 11
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -116,6 +119,7 @@ var additions = levelTable{
 	kindAt[LeaderTransfer](LevelAuditedActions),
 	kindAt[VolumeDelete](LevelAuditedActions),
 
+	fieldAt(LevelUmask, func(b *ServiceSet) bool { return b.Spec.Umask != "" }),
 	fieldAt(LevelMirrorHome, func(b *ServiceSet) bool { return usesMirrorHome(&b.Spec) }),
 	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),
 	fieldAt(LevelClientSecret, func(b *IssuerSet) bool { return b.Issuer.ClientSecret != "" }),
@@ -153,6 +157,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelUmask, func(s *model.JobSpec) bool { return s.Umask != "" }),
 	optionAt(LevelMirrorHome, usesMirrorHome),
 	optionAt(LevelVolumes, usesVolumes),
 	optionAt(LevelScreen, func(s *model.JobSpec) bool { return s.Screen != "" }),
