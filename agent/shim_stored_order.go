@@ -23,6 +23,7 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.Workdir = nil
 	start.Serves = nil
 	start.Merge, start.Screen = false, ""
+	start.Umask = ""
 	start.ConfinedBy = ""
 	return start
 }

@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/peruser"
 	"rcd/agent/proc"
 	"rcd/agent/spool"
 	"rcd/internal/defect"
@@ -212,10 +211,8 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		// Kerberos tickets. The keyring belongs to the thread that forks.
 		_, _ = unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0) // fails where the kernel has no keys
 		waitFor("user database")
-		if peruser.Created(spec.User.UID) {
-			defer hideNewFiles()()
-		}
 	}
+	defer setUmask(spec)()
 	waitFor("interpreter of program " + spec.Command[0] + " or working directory " + f.Cwd)
 	pid, err := fork(path, spec.Command, &syscall.ProcAttr{
 		Dir:   f.Cwd,
@@ -234,14 +231,6 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 	}
 	s.closeJobs()
 	return launched{id: id, streams: s}, nil
-}
-
-// hideNewFiles adds all permissions of other users to the umask, until the call of restore. The group of a job is its
-// own, so this keeps its files in /tmp private, and the group of a directory with the setgid bit keeps its access.
-func hideNewFiles() (restore func()) {
-	before := syscall.Umask(0o077)
-	syscall.Umask(before | 0o007)
-	return func() { syscall.Umask(before) }
 }
 
 // endChild kills and reaps a child.

@@ -100,6 +100,9 @@ type Spec struct {
 	OnePipe bool `cbor:"-"`
 	// Keyboard: the job has a terminal although its output is stored. An earlier shim ignores it, too.
 	Keyboard bool `cbor:"-"`
+
+	// OwnUmask is the submitter's umask if the job runs in the submitter's own account; else "".
+	OwnUmask model.Umask `cbor:"-"`
 }
 
 func (s Spec) maxRuntime() time.Duration  { return time.Duration(s.MaxRuntimeS) * time.Second }

@@ -24,6 +24,10 @@ const SessionCommand = "ssh-session"
 // in a hold whose jobs run as their submitter.
 const ClientPlaceEnv = "RC_SSH_CLIENT_PLACE"
 
+// ClientUmaskEnv is set for SSHD if commands use the umask of their client: in the submitter's own
+// account.
+const ClientUmaskEnv = "RC_SSH_CLIENT_UMASK"
+
 // internalSFTP is the command of a session for scp and sftp.
 const internalSFTP = "internal-sftp"
 
@@ -78,7 +82,10 @@ func startSession(server string) error {
 	if os.Getenv(ClientPlaceEnv) != "" {
 		enterClientPlace(os.Getenv(model.SSHCwdEnv), os.Getenv(model.SSHVenvEnv))
 	}
-	for _, name := range []string{JobsEnv, ClientPlaceEnv, model.SSHCwdEnv, model.SSHVenvEnv} {
+	if mask, ok := sessionUmask(server); ok {
+		unix.Umask(mask)
+	}
+	for _, name := range []string{JobsEnv, ClientPlaceEnv, ClientUmaskEnv, model.SSHCwdEnv, model.SSHVenvEnv, model.SSHUmaskEnv} {
 		_ = os.Unsetenv(name)
 	}
 	argv := []string{shell}
@@ -126,6 +133,18 @@ func enterJob(server string) error {
 		return nil
 	}
 	return os.Chdir(server + "/cwd")
+}
+
+// sessionUmask returns the client's umask if it applies. Otherwise it returns the server's, to which
+// sshd has added 022. Plain ssh and editors send none.
+func sessionUmask(server string) (mask int, ok bool) {
+	if mask, ok = model.Umask(os.Getenv(model.SSHUmaskEnv)).Bits(); ok && os.Getenv(ClientUmaskEnv) != "" {
+		return mask, true
+	}
+	status, _ := os.ReadFile(server + "/status")
+	_, value, _ := strings.Cut(string(status), "\nUmask:")
+	_, err := fmt.Sscanf(value, "%o", &mask)
+	return mask, err == nil
 }
 
 // enterClientPlace uses the directory and the virtual environment of the client, as far as the host has them.

@@ -46,11 +46,13 @@ func (f *Files) Claims(ctx context.Context, host string, conf config.Config) boo
 	return id != ""
 }
 
-// SendPlace returns the arguments with which ssh sends the directory and the virtual environment in o to the
-// session. It sets variables of this process for that, because SetEnv would replace that of the user.
+// SendPlace returns the arguments with which ssh sends the directory and the virtual environment in o,
+// and rc's umask, to the session. It sets variables of this process for that, because SetEnv would replace that
+// of the user.
 func SendPlace(o client.SubmitOptions) []string {
 	_, _ = os.Setenv(model.SSHCwdEnv, o.ClientCwd), os.Setenv(model.SSHVenvEnv, o.ClientVenv) // paths are valid values
-	return []string{"-o", "SendEnv=" + model.SSHCwdEnv + " " + model.SSHVenvEnv}
+	_ = os.Setenv(model.SSHUmaskEnv, string(config.Umask))
+	return []string{"-o", "SendEnv=" + model.SSHCwdEnv + " " + model.SSHVenvEnv + " " + model.SSHUmaskEnv}
 }
 
 // knows reports whether a host had an SSH server of rc.

@@ -1,0 +1,31 @@
+package agent
+
+import (
+	"strings"
+
+	"rcd/agent/config"
+	"rcd/agent/orders"
+	"rcd/agent/shim"
+	"rcd/agent/tunnel"
+	"rcd/wire"
+)
+
+// passUmask gives a job its submitter's umask if it runs in the submitter's own account. The umask
+// was chosen for that account. In any other, 077 would hide the job's files from the submitter, and
+// 022 would expose those of a per-user account.
+func (a *agent) passUmask(j *job, start *wire.StartJob, as config.Account, spec *shim.Spec) {
+	if !isOwnAccount(start, as, a.config.DeviceRunAs(orders.NamesOf(orders.UserDevices(start))[0])) {
+		return
+	}
+	spec.OwnUmask = start.Umask
+	if j.ownProgram { // one SSH server serves many clients
+		spec.Env[tunnel.ClientUmaskEnv] = "1"
+	}
+}
+
+// isOwnAccount reports whether a job's account is its submitter's: by run_as: submitter, or by its
+// name, as on a workstation whose owner runs the agent.
+func isOwnAccount(start *wire.StartJob, as config.Account, runAs string) bool {
+	name, _, _ := strings.Cut(start.Submitter, "@") // with a shared token, the submitter is USER@HOST
+	return runAs == config.RunAsSubmitter || as.Name == name
+}
