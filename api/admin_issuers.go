@@ -30,7 +30,7 @@ func (s *server) issuerRoutes() []route {
 	}, {
 		pattern: "PATCH /v1/people/{id}", role: model.RoleAdmin, write: change(s.setPerson),
 		summary: "Bind a name to an account at an issuer, confirm the binding, or unblock the name.", request: wire.PersonRequest{},
-		codes: []command.Code{wire.CodeNotFound, command.NameTaken, command.FeatureRefused},
+		codes: []command.Code{wire.CodeNotFound, command.NameTaken, command.NameRevoked, command.FeatureRefused},
 	}}
 }
 
@@ -94,6 +94,7 @@ func (s *server) setPerson(ctx context.Context, c *call, in wire.PersonRequest) 
 		return nil, err
 	}
 	b := &command.PersonSet{Name: c.target, Issuer: in.Issuer, Replace: in.Replace, Vouch: in.Confirm, Unblock: in.Unblock}
+	b.SameUser = in.SameUser && v.FeatureLevel() >= command.LevelRevokedNames // no name is refused before
 	switch issuer := v.Issuer(in.Issuer); {
 	case (in.Issuer == "") != (in.Subject == ""):
 		return nil, badRequest("a binding needs both an issuer and a subject")

@@ -34,8 +34,18 @@ func (s *server) createToken(ctx context.Context, c *call, in wire.TokenRequest)
 		}
 	}
 	validMS := min(max(in.ValidSeconds, -1), longestRuntime) * 1000 // the lease table checks the range
-	_, err = s.propose(ctx, c, &command.TokenCreate{Hash: hash, Name: in.Name, Role: role, TTLMS: in.TTLSeconds * 1000, Join: in.Join, By: c.who.Name, ValidMS: validMS})
-	if err != nil {
+	b := &command.TokenCreate{Hash: hash, Name: in.Name, Role: role, TTLMS: in.TTLSeconds * 1000, Join: in.Join, By: c.who.Name, ValidMS: validMS}
+	if in.SameUser {
+		if !role.IsUser() {
+			return nil, badRequest("the name of a host or controller can always be reused; omit --same-user")
+		}
+		v, err := s.viewOnce(ctx, ReadOptions{})
+		if err != nil {
+			return nil, err
+		}
+		b.SameUser = v.FeatureLevel() >= command.LevelRevokedNames // no name is refused before
+	}
+	if _, err := s.propose(ctx, c, b); err != nil {
 		return nil, err
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // this controller has applied the change

@@ -185,7 +185,7 @@ func accessChangeText(body any) string {
 			what = "a join code"
 		}
 		return "create " + what + textIf(b.Name != "", " for "+b.Name) + " with the " + b.Role.String() + " role" +
-			textIf(b.TTLMS != 0, " and a token lifetime of "+inSeconds(b.TTLMS))
+			textIf(b.TTLMS != 0, " and a token lifetime of "+inSeconds(b.TTLMS)) + textIf(b.SameUser, ", confirmed as the same user")
 	case *command.TokenExchange:
 		return "use a join code"
 	case *command.TokenRevoke:
@@ -204,7 +204,7 @@ func accessChangeText(body any) string {
 	case *command.PersonSet:
 		return eventlog.WithReason("change the sign-in of "+b.Name, clauses(
 			textIf(b.Issuer != "", "bind the name to an identity at issuer "+b.Issuer), textIf(b.Replace, "replace any earlier binding"),
-			textIf(b.Vouch, "vouch for the name"), textIf(b.Unblock, "unblock the user")))
+			textIf(b.Vouch, "vouch for the name"), textIf(b.Unblock, "unblock the user"), textIf(b.SameUser, "confirmed as the same user")))
 	case *command.GroupRemove:
 		return "remove group " + b.Name
 	case *command.GroupSet: // put the longest lists last, because long lines are truncated

@@ -252,6 +252,7 @@ var statuses = map[command.Code]int{
 	command.InvalidJoinCode:    http.StatusUnauthorized,
 	wire.CodeAccessTokenNeeded: http.StatusUnauthorized,
 	command.SignInBlocked:      http.StatusForbidden,
+	command.NameRevoked:        http.StatusConflict,
 	command.NameTaken:          http.StatusConflict,
 	wire.CodeIssuerUnavailable: http.StatusFailedDependency, // clients would repeat a 502
 	wire.CodeForbidden:         http.StatusForbidden,

@@ -315,7 +315,7 @@ func (s *server) fleetRoutes() []route {
 		}, {
 			pattern: "POST /v1/tokens", role: model.RoleAdmin, write: change(s.createToken),
 			summary: "Create a token or a join code. The client generates the secret and sends only its hash.",
-			request: wire.TokenRequest{}, status: http.StatusCreated, response: wire.TokenCreated{}, codes: []command.Code{command.LimitExceeded, command.FeatureRefused},
+			request: wire.TokenRequest{}, status: http.StatusCreated, response: wire.TokenCreated{}, codes: []command.Code{command.NameRevoked, command.LimitExceeded, command.FeatureRefused},
 		}, {
 			pattern: "DELETE /v1/tokens/{id}", role: model.RoleAdmin, write: s.revokeToken,
 			summary: "Revoke a token or a join code by its ID, or all with a name. Their requests and sessions end within 5 seconds.",

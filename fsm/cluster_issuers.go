@@ -56,6 +56,6 @@ func (t *txn) issuerRemove(b *command.IssuerRemove) outcome {
 	if t.issuers.remove(b.Name) == nil {
 		return noIssuer(b.Name)
 	}
-	t.revokeIssuerTokens(b.Name)
+	t.recordRevokedNames(t.revokeIssuerTokens(b.Name)...)
 	return outcome{}
 }

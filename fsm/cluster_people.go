@@ -41,13 +41,16 @@ func (v *View) IsSelfChosen(name string) bool {
 	return p != nil && p.Issuer != "" && !p.Vouched && !p.Fixed
 }
 
-// eachUsedName calls use for each user name in tokens, jobs, services, usage and audit records.
-// Names can repeat.
+// eachUsedName calls use for each user name in tokens, jobs, services, usage and audit records,
+// and for each revoked name. Names can repeat.
 func (v *View) eachUsedName(use func(string)) {
 	use("root") // the administrators of a controller's machine need no token
 	use("rcd")
 	for _, row := range v.tokens.scan {
 		use(row.Name)
+	}
+	for name := range v.revoked.scan {
+		use(name)
 	}
 	for _, j := range v.jobs.scan {
 		use(j.Submitter)
@@ -125,6 +128,10 @@ func (t *txn) personSet(b *command.PersonSet) outcome {
 	case other != nil && !b.Replace:
 		return reject(command.NameTaken, "this subject has the name %s; to take that name and its files from it, add --replace", other.Name)
 	default:
+		// For a bound name, Replace has already confirmed that its jobs and files change hands.
+		if a := t.checkNameReuse(b.Name, b.SameUser || old != nil); a.Code != command.OK {
+			return a
+		}
 		t.unbind(old)
 		t.unbind(other)
 		blocked := (old != nil && old.Blocked) || (other != nil && other.Blocked)

@@ -82,10 +82,12 @@ func (t *txn) revokeSignIns(row model.Person) {
 	t.recordRevocation(&row, t.signInsOf(row.Name))
 	t.people.put(row)
 	t.keepSignIns(row.Name, 0)
+	t.recordRevokedNames(row.Name)
 }
 
-// revokeIssuerTokens revokes the current and expired tokens that an issuer's sign-ins created.
-func (t *txn) revokeIssuerTokens(issuer string) {
+// revokeIssuerTokens revokes the current and expired tokens that an issuer's sign-ins created. It
+// returns the names of the affected people.
+func (t *txn) revokeIssuerTokens(issuer string) (names []string) {
 	revoked := map[string][]*model.Token{}
 	for _, row := range t.tokens.all() {
 		if row.Issuer == issuer {
@@ -98,8 +100,10 @@ func (t *txn) revokeIssuerTokens(issuer string) {
 			row := *p
 			t.recordRevocation(&row, revoked[p.Name])
 			t.people.put(row)
+			names = append(names, p.Name)
 		}
 	}
+	return names
 }
 
 // signOut permanently revokes one sign-in token. The person's other tokens stay valid and renewable.

@@ -185,7 +185,7 @@ func TestClockSetMovesEveryClusterTime(t *testing.T) {
 		checkMover(t, m.problem), checkMover(t, m.person), checkMover(t, func(*model.Issuer) {}),
 		checkMover(t, func(*model.Request) {}), checkMover(t, func(*model.Quota) {}), checkMover(t, func(*model.Usage) {}),
 		checkMover(t, func(*model.BackupPart) {}), checkMover(t, func(*model.Array) {}), checkMover(t, func(*model.Turn) {}),
-		checkMover(t, func(*model.Group) {}),
+		checkMover(t, func(*model.Group) {}), checkMover(t, func(*revokedName) {}),
 	}
 	for field := range reflect.TypeFor[View]().Fields() {
 		name := field.Type.Name()

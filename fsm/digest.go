@@ -67,8 +67,9 @@ const (
 	tableProblems tableID = 20
 	tableIssuers  tableID = 21
 	tablePeople   tableID = 22
+	tableRevoked  tableID = 23
 
-	lastTable = tablePeople
+	lastTable = tableRevoked
 )
 
 // rowSum returns the share of one row in the digest.

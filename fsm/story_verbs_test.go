@@ -41,7 +41,7 @@ import (
 //	group vision ann+eve box+far             submit ann vram -- train (logged in)
 //	member c1 knows 1   member c1 leaves     raise to 2
 //	checkpoint at 4 of 3 c1=good c2=good c3=bad
-//	token ann client s1 (ttl 30d)            the secret is "s1"
+//	token ann client s1 (ttl 30d)            the secret is "s1"; option: same user
 //	invite box agent code1 (ttl 30d)         join code1 as s2         revoke box
 //
 // Before a verb, "as-term 1" sets the term of the proposer, and "poisoned" makes the entry break an
@@ -341,7 +341,7 @@ func parseCheckpoint(_ *player, w *words) (stepCommand, error) {
 }
 
 func parseToken(_ *player, w *words) (stepCommand, error) {
-	b := &command.TokenCreate{Name: w.next(), By: "root"}
+	b := &command.TokenCreate{Name: w.next(), By: "root", SameUser: w.flag("same user")}
 	b.Role, _ = model.ParseRole(w.next())
 	b.Hash = secretHash(w.next())
 	if ttl, ok := w.value("ttl"); ok {

@@ -53,6 +53,11 @@ func (t *txn) tokenCreate(b *command.TokenCreate) outcome {
 	case len(b.Hash) != sha256.Size || t.tokens.get(string(b.Hash)) != nil:
 		return reject(command.BadRequest, "the hash of the secret is not a SHA-256, or already in use; generate a new secret")
 	}
+	if b.Role.IsUser() {
+		if a := t.checkNameReuse(b.Name, b.SameUser); a.Code != command.OK {
+			return a
+		}
+	}
 	row := model.Token{Hash: b.Hash, Name: b.Name, Role: b.Role, By: b.By}
 	if !b.Join {
 		return t.addToken(row, b.TTLMS)
@@ -76,6 +81,9 @@ func (t *txn) addToken(row model.Token, ttlMS int64) outcome {
 	}
 	t.tokens.put(row)
 	t.reserveName(row.Name)
+	if isUserToken(&row) {
+		t.revoked.remove(row.Name)
+	}
 	return outcome{}
 }
 
@@ -122,6 +130,7 @@ func (t *txn) tokenRevoke(b *command.TokenRevoke) outcome {
 		return t.signOut(number)
 	}
 	found := !isID && t.block(b.Target) // also while all tokens of the person have expired
+	user := ""
 	for _, row := range t.Tokens() {
 		if isID && row.Number == number || !isID && row.Name == b.Target {
 			if row.Issuer != "" {
@@ -129,9 +138,17 @@ func (t *txn) tokenRevoke(b *command.TokenRevoke) outcome {
 			}
 			t.tokens.remove(string(row.Hash))
 			found = true
+			if isUserToken(row) {
+				user = row.Name
+			}
 		}
 	}
-	if !found {
+	if user == "" && !isID && t.isFormerUser(b.Target) {
+		user = b.Target
+	}
+	if user != "" {
+		t.recordRevokedNames(user)
+	} else if !found {
 		return reject(command.NotFound, "no such token %q; see: rc token list", short(b.Target))
 	}
 	return outcome{}

@@ -34,6 +34,7 @@ type View struct {
 	problems table[string, model.Problem]
 	issuers  table[string, model.Issuer] // by name
 	people   table[string, model.Person] // by name
+	revoked  table[string, revokedName]
 
 	groupOf map[string]*model.Group // by host; replaced as a whole, and never iterated
 
@@ -185,6 +186,7 @@ func emptyView() *View {
 		problems: newTable(tableProblems, (*model.Problem).Key),
 		issuers:  newTable(tableIssuers, func(i *model.Issuer) string { return i.Name }),
 		people:   newTable(tablePeople, func(p *model.Person) string { return p.Name }),
+		revoked:  newTable(tableRevoked, func(r *revokedName) string { return r.Name }),
 	}
 	v.jobs.stored = storedJob
 	for _, x := range v.indexes() {
@@ -208,7 +210,7 @@ func (v *View) publishPass(s *scheduler.Scheduler) {
 
 // tables lists every table, in the order of snapshots and of their IDs.
 func (v *View) tables() []rows {
-	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services, &v.groups, &v.problems, &v.issuers, &v.people}
+	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services, &v.groups, &v.problems, &v.issuers, &v.people, &v.revoked}
 }
 
 // indexes lists every index.

@@ -24,6 +24,12 @@ var roles = [...]string{"", "client", "agent", "viewer", "admin", "controller", 
 // String returns the name in the API and in RC_TOKENS.
 func (r Role) String() string { return word(roles[:], uint8(r)) }
 
+// IsUser reports whether tokens with this role are named after a user, who can be a person or a
+// program, rather than after a machine.
+func (r Role) IsUser() bool {
+	return r == RoleClient || r == RoleViewer || r == RoleAdmin || r == RoleCaller
+}
+
 // ParseRole parses the name of a role that a Token can have. "worker" is the ancestor's name of an agent.
 func ParseRole(s string) (Role, bool) {
 	if s = strings.ToLower(s); s == "worker" {

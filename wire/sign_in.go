@@ -91,4 +91,7 @@ type PersonRequest struct {
 	Replace bool   `json:"replace,omitempty"`
 	Confirm bool   `json:"confirm,omitempty"` // sets Person.Confirmed
 	Unblock bool   `json:"unblock,omitempty"`
+	// SameUser confirms that the account belongs to the user who had this name before. A name that
+	// was revoked is otherwise refused with name_revoked.
+	SameUser bool `json:"same_user,omitempty"`
 }

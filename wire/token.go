@@ -30,6 +30,9 @@ type TokenRequest struct {
 	Join       bool   `json:"join,omitempty"`        // create a join code to exchange for the token instead
 
 	ValidSeconds int64 `json:"valid_seconds,omitempty"` // lifetime of the join code, up to a week; 0: an hour
+	// SameUser confirms that the token is for the user who had this name before. A name that was
+	// revoked is otherwise refused with name_revoked.
+	SameUser bool `json:"same_user,omitempty"`
 }
 
 // TokenCreated is the response to POST /v1/tokens. Pin, Addresses and the token's secret together

@@ -368,6 +368,8 @@ type TokenCreate struct {
 	By    string     `cbor:"6,keyasint"` // name of the administrator, for display
 
 	ValidMS int64 `cbor:"996,keyasint,omitempty"` // lifetime of the join code; 0: an hour
+	// SameUser permits a name that was revoked.
+	SameUser bool `cbor:"7,keyasint,omitempty"`
 }
 
 // TokenExchange exchanges a join code for a token. Repeating it changes nothing.

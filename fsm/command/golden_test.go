@@ -101,6 +101,8 @@ var fieldLevels = map[string]uint32{
 	"Prepared.Missing": 6, "MissingPaths.First": 6, "MissingPaths.More": 6, "MissingPath.Index": 6, "MissingPath.Nearest": 6,
 	"Outcome.DiskFull": 10,
 	"JobSpec.Umask":    11,
+
+	"TokenCreate.SameUser": 11, "PersonSet.SameUser": 11,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

@@ -119,6 +119,8 @@ var additions = levelTable{
 	kindAt[LeaderTransfer](LevelAuditedActions),
 	kindAt[VolumeDelete](LevelAuditedActions),
 
+	fieldAt(LevelRevokedNames, func(b *TokenCreate) bool { return b.SameUser }),
+	fieldAt(LevelRevokedNames, func(b *PersonSet) bool { return b.SameUser }),
 	fieldAt(LevelUmask, func(b *ServiceSet) bool { return b.Spec.Umask != "" }),
 	fieldAt(LevelMirrorHome, func(b *ServiceSet) bool { return usesMirrorHome(&b.Spec) }),
 	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),

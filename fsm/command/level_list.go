@@ -77,4 +77,10 @@ const (
 	LevelProblemTitles = 10
 	// levelDiskFull adds Outcome.DiskFull. Such a failure makes no device suspect.
 	levelDiskFull = 10
+
+	// Level 11 separates users by default, and adds the submitter's umask (LevelUmask).
+
+	// LevelRevokedNames records the names of revoked users, and adds the SameUser fields that permit
+	// their reuse.
+	LevelRevokedNames = 11
 )

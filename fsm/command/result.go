@@ -60,6 +60,7 @@ const (
 	UploadNotWanted   Code = "upload_not_wanted"     // the attempt is not the last one, or its results are not needed
 	HostOfGroup       Code = "host_of_group"         // the host belongs to a group, and the caller is no member or it is in another one
 	AboveMax          Code = "above_max"             // the job needs more common devices than its owner can ever have
+	NameRevoked       Code = "name_revoked"          // the name is that of a revoked user
 )
 
 // Result is the result of one command, the same on every replica. It reflects the state after the

@@ -40,6 +40,8 @@ type PersonSet struct {
 	Replace bool   `cbor:"4,keyasint"`
 	Vouch   bool   `cbor:"5,keyasint"`
 	Unblock bool   `cbor:"6,keyasint"`
+	// SameUser permits binding a name that was revoked.
+	SameUser bool `cbor:"7,keyasint,omitempty"`
 }
 
 // TokenUse records that tokens were used today.
