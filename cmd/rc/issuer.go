@@ -142,12 +142,13 @@ type issuerBindCmd struct {
 	Issuer  string `and:"account" placeholder:"NAME" help:"Identity provider that manages the user's account."`
 	Subject string `and:"account" placeholder:"ID" help:"User's account ID at the identity provider (the sub claim)."`
 	Replace bool   `help:"Proceed even if the username or provider account is already linked to another, replacing that link."`
+	sameUserFlag
 	resultFlag
 }
 
 func (v *issuerBindCmd) Run(a *app, c *client.Client) error {
 	name := textfmt.ShellWord(v.Person)
-	err := c.SetPerson(a.ctx, v.Person, wire.PersonRequest{Issuer: v.Issuer, Subject: v.Subject, Replace: v.Replace, Confirm: true})
+	err := c.SetPerson(a.ctx, v.Person, wire.PersonRequest{Issuer: v.Issuer, Subject: v.Subject, Replace: v.Replace, Confirm: true, SameUser: v.SameUser})
 	if failure.HasCode(err, "name_taken") {
 		a.logf("warning: if someone else signed in as %s, --replace would let their queued jobs and services use that Unix account. "+
 			"In that case, first run: rc token revoke %[1]s && rc kill --user %[1]s", name)

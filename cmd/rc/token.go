@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,7 +33,12 @@ type tokenCreateCmd struct {
 	TTL    time.Duration `name:"ttl" placeholder:"D" help:"Lifetime of the token, such as 30d; default: unlimited."`
 	Valid  time.Duration `placeholder:"D" help:"How long the join code stays valid, up to 7d; default: 1h."`
 	Secret bool          `help:"Print a token instead of a join code, for programs that read RC_TOKEN."`
+	sameUserFlag
 	format
+}
+
+type sameUserFlag struct {
+	SameUser bool `help:"Confirm that this is the user who had the name before, even if the name was revoked."`
 }
 
 // createdToken is the output of rc token create. One of JoinCode and Token is set.
@@ -42,7 +49,10 @@ type createdToken struct {
 }
 
 func (v *tokenCreateCmd) Run(a *app, c *client.Client) error {
-	secret, created, err := c.CreateToken(a.ctx, client.TokenOptions{Name: v.Name, Role: v.Role, TTL: v.TTL, Join: !v.Secret, Valid: v.Valid})
+	if err := v.confirmSameUser(a, c); err != nil {
+		return err
+	}
+	secret, created, err := c.CreateToken(a.ctx, client.TokenOptions{Name: v.Name, Role: v.Role, TTL: v.TTL, Join: !v.Secret, Valid: v.Valid, SameUser: v.SameUser})
 	if err != nil {
 		return err
 	}
@@ -68,6 +78,32 @@ func (v *tokenCreateCmd) Run(a *app, c *client.Client) error {
 		}
 		return err
 	})
+}
+
+// confirmSameUser asks a person before a name that is in use gets another token. The controllers
+// cannot refuse that, because scripts add machines and rotate tokens this way.
+func (v *tokenCreateCmd) confirmSameUser(a *app, c *client.Client) error {
+	if v.SameUser || !admin.IsUserRole(v.Role) || !term.CanAsk() {
+		return nil
+	}
+	tokens, err := c.Tokens(a.ctx)
+	if err != nil {
+		return err
+	}
+	people, err := c.People(a.ctx)
+	if err != nil {
+		return err
+	}
+	use := admin.UseOfName(v.Name, tokens, people, time.Now())
+	if use == "" {
+		return nil
+	}
+	a.logf("warning: %s, and whoever gets this name shares their jobs, files, groups and services", use)
+	yes, err := term.Confirm(a.ctx, "Is this the same user?")
+	if err == nil && !yes {
+		err = errors.New("not confirmed, so nothing was created; choose another name")
+	}
+	return err
 }
 
 // hint returns what to type with the join code.
@@ -111,33 +147,49 @@ func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {
 	if err := c.RevokeToken(a.ctx, v.Token); err != nil {
 		return err
 	}
-	if name := admin.BlockedBy(tokens, v.Token); name != "" {
-		a.logf("%s is signed out everywhere, and blocked. To lift that, first end their sessions at the issuer, or a stolen machine can sign in again. Then run: rc issuer unblock %s", name, textfmt.ShellWord(name))
-		a.warnOfRemainingWork(a.cluster(c), name)
+	user, blocked := v.userWithoutAccess(a, c, tokens)
+	if blocked {
+		a.logf("%s is signed out everywhere, and blocked. To lift that, first end their sessions at the issuer, or a stolen machine can sign in again. Then run: rc issuer unblock %s", user, textfmt.ShellWord(user))
+	}
+	if user != "" {
+		a.warnOfRemainingWork(a.cluster(c), user)
 	} else if i := slices.IndexFunc(tokens, v.revokesOwner); i >= 0 {
 		a.warnOfRemainingWork(a.cluster(c), tokens[i].Name)
 	}
-	if name := admin.NameWithoutTokens(tokens, v.Token); name != "" {
+	if name := cmp.Or(user, admin.NameWithoutTokens(tokens, v.Token)); name != "" {
 		a.warnOfMemberships(c, name)
 	}
-	err = a.done("revoked %s", v.Token)
-	v.warnOfVolumes(a, c, tokens) // last, because it waits for the hosts
-	return err
-}
-
-// warnOfVolumes lists the volumes of a user or a host that has lost its access. tokens are those from
-// before the revocation.
-func (v *tokenRevokeCmd) warnOfVolumes(a *app, c *client.Client, tokens []wire.Token) {
-	user := admin.BlockedBy(tokens, v.Token)
-	if user == "" && slices.ContainsFunc(tokens, v.revokesOwner) {
-		user = admin.NameWithoutTokens(tokens, v.Token)
+	if name := admin.NameWithOnlyCodes(tokens, v.Token); name != "" {
+		a.logf("warning: %s still has a join code, which stays valid. To revoke it too, run: rc token revoke %s", name, textfmt.ShellWord(name))
 	}
+	err = a.done("revoked %s", v.Token)
+	// Volumes come last, because listing them waits for the hosts.
 	if user != "" {
 		a.warnOfUserVolumes(c, user)
 	}
 	if host := admin.HostWithoutTokens(tokens, v.Token); host != "" {
 		a.warnOfHostVolumes(c, host, revokedInventoryTimeout)
 	}
+	return err
+}
+
+// userWithoutAccess returns the owner of jobs who has lost access through the revocation, or "", and
+// whether their single sign-on is blocked. tokens are those from before the revocation.
+func (v *tokenRevokeCmd) userWithoutAccess(a *app, c *client.Client, tokens []wire.Token) (user string, blocked bool) {
+	if user := admin.BlockedBy(tokens, v.Token); user != "" {
+		return user, true
+	}
+	if slices.ContainsFunc(tokens, v.revokesOwner) {
+		return admin.NameWithoutTokens(tokens, v.Token), false
+	}
+	if tokens == nil || slices.ContainsFunc(tokens, v.revokes) {
+		return "", false
+	}
+	// The target is a user whose tokens have all expired.
+	ctx, cancel := context.WithTimeout(a.ctx, job.CleanupTimeout)
+	defer cancel()
+	people, _ := c.People(ctx) // the revocation has succeeded, and only a hint depends on this
+	return v.Token, slices.ContainsFunc(people, func(p wire.Person) bool { return p.Name == v.Token })
 }
 
 // warnOfMemberships names the groups of a person who has no token any more.
@@ -153,9 +205,11 @@ func (a *app) warnOfMemberships(c *client.Client, name string) {
 	}
 }
 
+func (v *tokenRevokeCmd) revokes(t wire.Token) bool { return t.ID == v.Token || t.Name == v.Token }
+
 // revokesOwner reports whether the command revokes t, and t can have submitted jobs.
 func (v *tokenRevokeCmd) revokesOwner(t wire.Token) bool {
-	if t.ID != v.Token && t.Name != v.Token {
+	if !v.revokes(t) {
 		return false
 	}
 	return t.Uses == 0 && (t.Role == model.RoleClient.String() || t.Role == model.RoleAdmin.String())

@@ -67,18 +67,14 @@ func PeopleListing() table.Listing[wire.Person] {
 }
 
 // BlockedBy returns the person whose sign-in is blocked if target, an ID or a name, is revoked, or "".
+// It cannot find a person who has no token.
 func BlockedBy(tokens []wire.Token, target string) string {
-	known := false
 	for _, t := range tokens {
 		blocksByID := t.ID == target && t.Issuer != ""
 		blocksByName := t.Name == target && (t.Issuer != "" || t.BesideSignIn)
 		if blocksByID || blocksByName {
 			return t.Name
 		}
-		known = known || t.ID == target || t.Name == target
 	}
-	if known || tokens == nil {
-		return ""
-	}
-	return target // only the name of a person can be revoked without a token
+	return ""
 }

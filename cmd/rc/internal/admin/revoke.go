@@ -28,6 +28,27 @@ func NameWithoutTokens(tokens []wire.Token, target string) string {
 	return name
 }
 
+// NameWithOnlyCodes returns the user who loses their last token but keeps a join code if the token
+// with this ID is revoked. It returns "" if there is no such user.
+func NameWithOnlyCodes(tokens []wire.Token, id string) string {
+	name, hasToken, hasCode := "", map[string]bool{}, map[string]bool{}
+	for _, t := range tokens {
+		switch {
+		case !IsUserRole(t.Role):
+		case t.Uses > 0:
+			hasCode[t.Name] = true
+		case t.ID == id:
+			name = t.Name
+		default:
+			hasToken[t.Name] = true
+		}
+	}
+	if hasToken[name] || !hasCode[name] {
+		return ""
+	}
+	return name
+}
+
 // HostWithoutTokens returns the host that would have no token left if target, a token ID or name,
 // were revoked. It returns "" if there is no such host. A join code does not count as a token,
 // because no agent is connected with it.
