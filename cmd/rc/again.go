@@ -136,7 +136,7 @@ func (v *againCmd) changes(a *app, env map[string]string) (*job.Again, error) {
 	if err != nil {
 		return nil, &failure.Usage{Text: "--mem: " + err.Error()}
 	}
-	again := &job.Again{ID: v.Job, Volumes: v.Volume, Secret: job.SecretOfShell, ProjectFile: a.projectSecretFile, Changes: client.AgainOptions{
+	again := &job.Again{ID: v.Job, Volumes: v.Volume, InHold: v.In != "", Secret: job.SecretOfShell, ProjectFile: a.projectSecretFile, Changes: client.AgainOptions{
 		Name: ifGiven(a, "name", v.Name), Command: a.command, Cwd: ifGiven(a, "cwd", v.Cwd), Env: env, UnsetEnv: v.Unset, Secrets: v.Secret,
 		Priority: ifGiven(a, "priority", int(v.Priority)), Retries: ifGiven(a, "retries", v.Retries),
 		Requeue: ifGiven(a, "requeue", v.Requeue), Preemptible: ifGiven(a, "preemptible", v.Preemptible), Keep: ifGiven(a, "keep", v.Keep),

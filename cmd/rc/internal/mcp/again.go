@@ -83,7 +83,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 		}
 		c.MemoryBytes = &size
 	}
-	return &job.Again{ID: in.Job, Volumes: in.Volume, LocalPackages: in.LocalPackages, Changes: in.change(c), Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
+	return &job.Again{ID: in.Job, Volumes: in.Volume, InHold: in.In != "", LocalPackages: in.LocalPackages, Changes: in.change(c), Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
 }
 
 // check refuses a job that the tool run would not submit.
