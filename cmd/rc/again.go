@@ -201,6 +201,11 @@ func (v *againCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+	if r.Members != nil {
+		if err := v.checkDollars(a, earlier, again); err != nil {
+			return err
+		}
+	}
 	a.adviseSecrets(env, slices.Concat(v.Secret, earlier.Secrets))
 	v.adviseSetup(a, earlier)
 	if v.Sync != "" {
@@ -233,6 +238,17 @@ func (v *againCmd) Run(a *app) error {
 		r.meter.close()
 	}
 	return r.followArray(r.Array, v.Detach, v.Output)
+}
+
+// checkDollars is array.CheckDollars for the new command and variables of an array. earlier is one
+// of its members.
+func (v *againCmd) checkDollars(a *app, earlier *wire.Job, again *job.Again) error {
+	axes := slices.Clone(again.Members.Each)
+	for _, name := range slices.Sorted(maps.Keys(earlier.Each)) {
+		axes = append(axes, wire.Axis{Name: name})
+	}
+	spec := model.JobSpec{Env: again.Changes.Env, Secrets: slices.Concat(v.Secret, earlier.Secrets)}
+	return array.CheckDollars(axes, slices.Concat(a.command, slices.Collect(maps.Values(spec.PlainEnv()))))
 }
 
 // setInput gives the job the terminal or the stdin of rc, if the earlier job had one.

@@ -92,6 +92,9 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 			return err
 		}
 	}
+	if err := array.CheckDollars(v.each.Axes, texts); err != nil {
+		return err
+	}
 	v.each.CheckCommand(v.withEntrypoint(v.Command))
 	v.each.CheckBraces(texts)
 	for _, text := range v.each.Warnings {

@@ -218,6 +218,7 @@ func TestTheRowsOfATableRunAndRunAgain(t *testing.T) {
 	out, _ = c.exits(t, 0, "again", "a-1", "--each", "@"+table)
 	wantLines(t, out, `JOB`, `j-4 .* 1 7 0.25\n`)
 	save("flag,lr,code,Tag\n,1,0,new\n")
+	c.wantRefusal("write {lr} without $", "again", "a-1", "--", "sh", "-c", "echo ${lr}")
 	out, _ = c.exits(t, 0, "again", "a-1", "--each", "@"+table, "--", "echo", "tag={tag}")
 	wantLines(t, out, `JOB`, `j-5 .* tag=new\n`)
 }

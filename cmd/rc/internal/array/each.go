@@ -256,6 +256,20 @@ var braces = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(\$?)\{( *([A-Za-z_][A-Za-z0-9_-]*) *(?:[:!][^{} ]*)?)\}`)
 })
 
+// CheckDollars refuses ${name} in the arguments or variables of a job, if name is a parameter. rc
+// would replace only the braces, and a shell would then read $0.1 or $1 as one of its own arguments.
+// After a backslash, the dollar sign is literal text for a shell.
+func CheckDollars(axes []wire.Axis, texts []string) error {
+	for _, axis := range axes {
+		written := "${" + axis.Name + "}"
+		hasDollar := func(text string) bool { return strings.Count(text, written) > strings.Count(text, `\`+written) }
+		if slices.ContainsFunc(texts, hasDollar) {
+			return &failure.Usage{Text: fmt.Sprintf("%s would become $ followed by the value; write {%s} without $, or give the parameter another name", written, axis.Name)}
+		}
+	}
+	return nil
+}
+
 // CheckBraces adds a warning for each {name} in the arguments or variables of a job that was probably meant
 // for an axis, and does not become its value.
 func (e *Each) CheckBraces(texts []string) {
@@ -273,8 +287,6 @@ func (e *Each) CheckBraces(texts []string) {
 				at = slices.Index(lower, nearest.Word(word, lower))
 			}
 			switch {
-			case ofShell && exact:
-				e.warn("%s expands to $ followed by the value; write {%s} without $", found, m[2])
 			case !ofShell && !exact && at >= 0:
 				e.warn("%s is not replaced; did you mean {%s}?", found, e.Axes[at].Name)
 			case !ofShell && !exact:

@@ -189,12 +189,25 @@ func TestProbableMistakesGetOneWarning(t *testing.T) {
 		"{LR}":                                "{lr}",
 		"{ seed }":                            "{seed}",
 		"{seed:03d}":                          "{seed}",
-		"echo ${seed}":                        "without $",
 	} {
 		e := parsed(t, "seed=0-9", "lr=1,2")
 		e.CheckBraces([]string{text})
 		if got := strings.Join(e.Warnings, "\n"); len(e.Warnings) != min(len(want), 1) || !strings.Contains(got, want) {
 			t.Errorf("%s: warnings %q, want one with %q", text, got, want)
+		}
+	}
+}
+
+func TestAParameterWrittenAsAShellVariableIsRefused(t *testing.T) {
+	e := parsed(t, "seed=0-9", "lr=1,2")
+	for text, refused := range map[string]bool{
+		"train --lr ${lr}":            true,
+		`echo \${seed} ${seed}`:       true,
+		`echo \${seed}`:               false,
+		"{lr} $lr ${LR} ${seed:-1} $": false,
+	} {
+		if err := CheckDollars(e.Axes, []string{"sh", text}); (err != nil) != refused {
+			t.Errorf("%s: error %v, want a refusal: %v", text, err, refused)
 		}
 	}
 }

@@ -86,6 +86,9 @@ func (in RunArgs) members() (o *client.ArrayOptions, warnings string, err error)
 			return refuse("{%s} is replaced only in command and env, not in cwd; begin the command with cd", axis.Name)
 		}
 	}
+	if err := array.CheckDollars(each.Axes, texts); err != nil {
+		return nil, "", err
+	}
 	each.CheckBraces(texts)
 	each.Warnings = append(each.Warnings, each.UnusedWarnings(texts, in.Sync)...)
 	for _, text := range each.Warnings {
