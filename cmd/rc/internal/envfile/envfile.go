@@ -71,6 +71,9 @@ func parse(data []byte) (*File, error) {
 		if err != nil {
 			return nil, &textfile.Error{Line: line, What: err.Error()}
 		}
+		if v.reference {
+			return nil, &textfile.Error{Line: line, What: "variables and commands are not expanded; write the full value, or put it in single quotes to pass the $ unchanged"}
+		}
 		size += len(name) + len(v.text)
 		if size > maxVariablesBytes {
 			what := fmt.Sprintf("the variables exceed the limit of %d KiB; pass large values in a file", maxVariablesBytes>>10)

@@ -79,9 +79,24 @@ func TestEachEditorSavesTheSameVariables(t *testing.T) {
 	}
 }
 
+func TestAReferenceIsRefusedUnlessItIsInSingleQuotes(t *testing.T) {
+	for _, text := range []string{"$HOME", "a${HOME}", "${B:-1}", "$root/out", "/opt/bin:$PATH", "$PATH:/opt/bin", "/scratch/$USER", "a $(id -u)"} {
+		for _, written := range []string{text, `"` + text + `"`} {
+			if _, err := parse([]byte("B=1\nA=" + written)); err == nil || !strings.Contains(err.Error(), "line 2") {
+				t.Errorf("%s: %v; want an error for line 2", written, err)
+			}
+		}
+		for _, written := range []string{"'" + text + "'", `"` + strings.ReplaceAll(text, "$", `\$`) + `"`} {
+			if file, err := parse([]byte("A=" + written)); err != nil || file.Variables["A"] != text {
+				t.Errorf("%s: %+v, %v; want %q", written, file, err, text)
+			}
+		}
+	}
+}
+
 func TestWhatAShellWouldExpandIsKeptWithAWarning(t *testing.T) {
-	for _, text := range []string{"$HOME", "a${HOME}", `"a $(id)"`, "a`id`", "~/data", `a\$b`, "$'a'", `%USERPROFILE%\data`} {
-		file, err := parse([]byte("B=1\nA=" + text + "\nC=$B"))
+	for _, text := range []string{"pa$word", "$ecret", "$argon2id$v=19$a/b", "a$(B", "a`id`", "~/data", `a\$b`, "$'a'", `%USERPROFILE%\data`} {
+		file, err := parse([]byte("B=1\nA=" + text + "\nC=a$b"))
 		if err != nil || file.Variables["A"] != strings.Trim(text, `"`) || !strings.HasPrefix(file.Warning, "line 2: ") {
 			t.Errorf("%q: %+v, %v; want the same text and a warning for line 2", text, file, err)
 		}

@@ -15,6 +15,7 @@ import (
 type value struct {
 	text       string
 	unexpanded bool // a shell would replace a part of it
+	reference  bool // see HasReference
 }
 
 const typographicQuotes = "‘’‚“”„«»"
@@ -25,6 +26,11 @@ var (
 	expansion = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(^|;)%[A-Za-z_]\w{2,}%|(^|[^\\])(\$[A-Za-z_{(']|` + "`)")
 	})
+	// reference matches ${NAME}, $(command), $name/path and a $NAME in capitals that is a whole value or
+	// ends a path. It must not match passwords and hashes, such as pa$word or $argon2id$v=19.
+	reference = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(^|[^\\])\$(\{[A-Za-z_]\w*[}:-]|\([a-z][^()]*\))|(^|[:/])\$([A-Za-z_]\w*/|[A-Z_][A-Z0-9_]*(:|$))`)
+	})
 	// secondEntry matches the end of export A=1 B=2.
 	secondEntry = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\s` + namePattern + `=`) })
 	// windowsPath matches the start of C:\new, .\new and \\server\new, where \n is not a line break.
@@ -33,6 +39,10 @@ var (
 	errUnclosed  = errors.New("the value has no closing quote; add a matching straight quote")
 	errBackslash = errors.New(`a backslash in double quotes is ambiguous here; use single quotes, or write \\`)
 )
+
+// HasReference reports whether text unmistakably refers to a variable or runs a command. rc expands
+// neither, so a job would get another value than a shell gives the same program.
+func HasReference(text string) bool { return reference().MatchString(text) }
 
 // cutValue reads the value at the start of text, which follows an equals sign. rest starts at the next line.
 func cutValue(text string, exported bool) (v value, rest string, err error) {
@@ -79,7 +89,7 @@ func cutDoubleQuoted(text string) (v value, rest string, err error) {
 	for i := 0; i < len(text); i++ {
 		switch next := text[i+1:]; {
 		case text[i] == '"':
-			return value{text: string(out), unexpanded: expansion().MatchString(text[:i])}, next, nil
+			return value{text: string(out), unexpanded: expansion().MatchString(text[:i]), reference: HasReference(text[:i])}, next, nil
 		case text[i] != '\\':
 			out = append(out, text[i])
 		case strings.HasPrefix(next, "n"):
@@ -140,7 +150,7 @@ func unquoted(line string, exported bool) (value, error) {
 		return refuse("the value contains an invisible character; remove it, or put the value in quotes")
 	}
 	home := text == "~" || strings.HasPrefix(text, "~/")
-	return value{text: text, unexpanded: home || strings.Contains(text, `\$`) || expansion().MatchString(text)}, nil
+	return value{text: text, unexpanded: home || strings.Contains(text, `\$`) || expansion().MatchString(text), reference: HasReference(text)}, nil
 }
 
 // unpaired reports whether an unquoted value lacks its opening quote, or has the closing one in its comment.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"rcd/cmd/rc/internal/envfile"
 	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 	"rcd/internal/yamlconf"
@@ -258,6 +259,9 @@ func (f *file) addVariable(s *section, e entry, written yamlconf.Value) error {
 	}
 	if written.Quote() == 0 && strings.IndexAny(e.value, curlyQuotes) == 0 {
 		return f.doc.Errorf(e.line, `env: the value starts with a typographic quote; use " or '`)
+	}
+	if envfile.HasReference(e.value) && written.Quote() != '\'' {
+		return f.doc.Errorf(e.line, "env: variables and commands are not expanded; write the full value, env: [NAME] to copy your variable, or single quotes to pass the $ unchanged")
 	}
 	if expansion().MatchString(e.value) && written.Quote() != '\'' {
 		f.doc.Noticef(e.line, "$ and ~ are not expanded; write env: [NAME] to copy your variable, or use single quotes if this is intended")

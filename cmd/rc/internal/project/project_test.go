@@ -145,6 +145,7 @@ var refused = map[string]string{
 	"results: out, logs":           "a list",
 	`results: out\ckpt`:            "backslash",
 	"results: /data":               "outside",
+	"env: [OUT=$HOME/out]":         "not expanded",
 	"results: $OUT":                "not expanded",
 	"results: ['*.pt']":            "pattern",
 	"sync: /etc":                   "not relative",
@@ -191,7 +192,7 @@ func TestAMistakeIsRefusedWithItsLine(t *testing.T) {
 }
 
 func TestAValueThatAShellWouldExpandGetsAWarning(t *testing.T) {
-	f, err := parse(FileName, []byte("defaults:\n  env:\n    A: '$HOME'\n    B: ${B}\n"))
+	f, err := parse(FileName, []byte("defaults:\n  env:\n    A: '$HOME'\n    B: ~/b\n"))
 	if err != nil || len(f.doc.Notices) != 1 || !strings.HasPrefix(f.doc.Notices[0], FileName+":4: ") {
 		t.Fatalf("%v, %+v", err, f)
 	}
