@@ -127,7 +127,7 @@ func (m *merger) open(conf config.Config) (warnings []string, err error) {
 		}
 	}
 	if m.path == "" {
-		return m.withoutFile()
+		return nil, m.checkWithoutFile()
 	}
 	name := m.shown(m.path)
 	data, err := m.read()
@@ -141,11 +141,11 @@ func (m *merger) open(conf config.Config) (warnings []string, err error) {
 	return nil, err
 }
 
-func (m *merger) withoutFile() (warnings []string, err error) {
-	if m.near != "" {
-		warnings = []string{fmt.Sprintf("ignoring %s; to use it, rename it to %s", m.shown(m.near), FileName)}
-	}
+// checkWithoutFile returns an error if the user expects a project file to apply, although there is none.
+func (m *merger) checkWithoutFile() (err error) {
 	switch {
+	case m.near != "":
+		err = fmt.Errorf("rc does not read %s; rename it to %s, or ignore it with %s %s", m.shown(m.near), FileName, m.flag("profile"), NoProfile)
 	case m.Profile == "":
 	case m.Dir == "":
 		err = fmt.Errorf("%s requires a project directory; add %s", m.flag("profile"), m.flag(keySync))
@@ -154,7 +154,7 @@ func (m *merger) withoutFile() (warnings []string, err error) {
 	default:
 		err = fmt.Errorf("no profile %.40q, because no directory from %s up to %s has %s; create the file, or change to the project directory", m.Profile, m.start, m.root, FileName)
 	}
-	return warnings, err
+	return err
 }
 
 // shown returns a path for messages. The caller of a tool has no current directory.

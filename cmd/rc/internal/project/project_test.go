@@ -315,17 +315,29 @@ func TestTheFileReadsNoVariableOfAnMCPServer(t *testing.T) {
 func TestTheSearchEndsAtTheRootOfTheRepository(t *testing.T) {
 	top := tree(t, map[string]string{
 		FileName: "", "plain/": "", "repo/.git/": "", "repo/" + FileName: "", "repo/a/b/": "", "repo/own/" + FileName: "", "repo/own/c/": "",
-		"repo/worktree/.git": "gitdir: ../.git/worktrees/w", "repo/worktree/d/": "", "link": "->repo/a", "notepad/.rc.yaml.txt": "",
+		"repo/worktree/.git": "gitdir: ../.git/worktrees/w", "repo/worktree/d/": "", "link": "->repo/a",
 	})
-	for dir, want := range map[string]string{".": ".", "plain": "", "repo/a/b": "repo", "repo/own/c": "repo/own", "repo/worktree/d": "", "link": "repo", "notepad": ""} {
+	for dir, want := range map[string]string{".": ".", "plain": "", "repo/a/b": "repo", "repo/own/c": "repo/own", "repo/worktree/d": "", "link": "repo"} {
 		r := Request{Dir: filepath.Join(top, dir)}
 		report, warnings, err := r.Apply(config.Config{})
-		if err != nil || (report == nil) != (want == "") || (report != nil && report.File != filepath.Join(top, want, FileName)) || (warnings != nil) != (dir == "notepad") {
+		if err != nil || (report == nil) != (want == "") || (report != nil && report.File != filepath.Join(top, want, FileName)) || warnings != nil {
 			t.Errorf("%s: %+v, %q, %v; want the file in %q", dir, report, warnings, err, want)
 		}
 		r.Profile = "big"
 		if _, _, err := r.Apply(config.Config{}); err == nil {
 			t.Errorf("%s has a profile that does not exist", dir)
+		}
+	}
+}
+
+func TestAMisnamedFileIsRefusedUnlessItIsIgnoredOnRequest(t *testing.T) {
+	for _, name := range []string{".rc.yml", ".rc.yaml.txt"} {
+		dir := tree(t, map[string]string{name: "defaults: {gpus: 2}"})
+		if _, _, err := (&Request{Dir: dir}).Apply(config.Config{}); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("got %v, want an error that names %s", err, name)
+		}
+		if _, _, err := (&Request{Dir: dir, Profile: NoProfile}).Apply(config.Config{}); err != nil {
+			t.Errorf("%s with the profile %s: %v", name, NoProfile, err)
 		}
 	}
 }
