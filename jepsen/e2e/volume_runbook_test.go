@@ -60,7 +60,7 @@ func TestVolumesAreNamedAndSavedBeforeAHostOrUserLeaves(t *testing.T) {
 	c.onHost(box, asRootOnHost+save)
 
 	t.Log("the host is reinstalled while it is drained")
-	c.onHost(box, "userdel --remove rc-ann")
+	c.onHost(box, "userdel --force --remove rc-ann") // it also sees the jobs of other tests, which have the same ID
 	ann.must("touch README.md; rc cp README.md box:")
 	c.onHost(box, asRootOnHost+volumeStep(t, "Restore volumes"))
 	ann.says(0, "rm out/best.pt; rc volume add out --on box", "already exists")
