@@ -19,6 +19,7 @@ import (
 	"rcd/agent/state"
 	"rcd/internal/base"
 	"rcd/internal/exe"
+	"rcd/internal/version"
 	"rcd/jepsen/e2e"
 	"rcd/model"
 	"rcd/wire"
@@ -131,6 +132,15 @@ func open(t *testing.T, bin e2e.Binaries, commit string) *opened {
 	return o
 }
 
+// upgradeControllers starts the controllers, and waits until they have raised the feature level.
+func (o *opened) upgradeControllers() {
+	o.t.Helper()
+	o.startControllers()
+	poll.True(o.t, "the new feature level", func() bool {
+		return read[wire.Members](o.site, "/v1/members").FeatureLevel > version.PreviousLevel
+	})
+}
+
 // testControllers: each controller has the complete lease table and the output of jobs, without any host.
 func (o *opened) testControllers() {
 	for args, old := range o.old.Offline {
@@ -143,7 +153,7 @@ func (o *opened) testControllers() {
 		compare(o.t, "rcd "+args, old, o.rcd(strings.Fields(args)...), "file")
 	}
 	o.webhooks.open()
-	o.startControllers()
+	o.upgradeControllers()
 	for _, o.asked = range controllers {
 		for path, old := range o.old.API {
 			switch {
@@ -255,7 +265,7 @@ func (o *opened) testAgent() {
 		must(o.t, os.Rename(o.path(id, "output"), o.path(id+"-output")))
 	}
 	o.lockHost()
-	o.startControllers()
+	o.upgradeControllers()
 	// A host with leases is admitted from another boot only after both times.
 	o.admin("settings", "unknown_silence_ms", "5s")
 	o.admin("settings", "holdoff_ms", "10s")
@@ -409,7 +419,7 @@ func (o *opened) compareLastingTokens(old []wire.Token) {
 
 // testLogin: rc finds and trusts the cluster, and is the same user.
 func (o *opened) testLogin() {
-	o.startControllers()
+	o.upgradeControllers()
 	// "context list" comes first, because each request updates the addresses in the login.
 	for _, args := range slices.Sorted(maps.Keys(o.old.Login)) {
 		compare(o.t, "rc "+args, o.moved.Replace(o.old.Login[args]), o.ann(strings.Fields(args)...))
