@@ -24,7 +24,7 @@ type typedJob struct {
 // typedJob returns the command line as typed. Call it before takeAssignments, which removes leading
 // assignments. parsed is as for program.
 func (a *app) typedJob(parsed, each []string, container containerFlags) typedJob {
-	t := typedJob{flags: a.args[:len(a.args)-len(parsed)], command: slices.Concat(parsed, a.command), each: each}
+	t := typedJob{flags: a.args[:max(len(a.args)-len(parsed), 0)], command: slices.Concat(parsed, a.command), each: each}
 	if len(parsed) > 0 && a.command != nil {
 		t.command = slices.Concat(parsed, []string{"--"}, a.command)
 	}
