@@ -69,6 +69,7 @@ func (t *txn) featureRaise(b *command.FeatureRaise) outcome {
 	t.meta.Feature = b.Level
 	t.beginCapacity(before)
 	t.beginDefaults(before)
+	t.beginPrivateOutput(&t.settings, before)
 	t.beginQueueKeys(before)
 	t.sched = newScheduler(t.View) // the next pass considers everything
 	t.beginPermanent()
@@ -92,6 +93,17 @@ func (t *txn) beginDefaults(before uint32) {
 	}
 	if t.meta.Feature >= levelUnprotected {
 		t.settings.PreemptAfterMS = storedZero
+	}
+}
+
+// levelPrivateOutput is the feature level at which logs become private, also in an upgraded cluster.
+const levelPrivateOutput = 11
+
+// beginPrivateOutput enables private_output in settings that come from a feature level at which logs
+// were public by default. That happens only once, so an administrator can disable it afterward.
+func (v *View) beginPrivateOutput(settings *model.Settings, from uint32) {
+	if from < levelPrivateOutput && v.meta.Feature >= levelPrivateOutput {
+		settings.PrivateOutput = true
 	}
 }
 

@@ -40,7 +40,7 @@ func TestOnlyANewClusterBeginsWithTheRulesForCards(t *testing.T) {
 	l.ok(configured("skip_full_gpus", 1))
 	l.finish(j)
 	l.wantJob(waiting.Number, model.JobQueued)
-	if s := began(t).m.View().Settings(); !s.SkipFullGPUs || !s.SmallestFirst || s.PrivateOutput {
+	if s := began(t).m.View().Settings(); !s.SkipFullGPUs || !s.SmallestFirst {
 		t.Errorf("a new cluster has %+v", s)
 	}
 }

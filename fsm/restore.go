@@ -67,6 +67,7 @@ func (t *txn) backupRestore(b *command.BackupRestore) outcome {
 		return reject(command.RestoreRefused, "the backup is of another cluster, and this one already has hosts or jobs; restore it into a new cluster")
 	}
 	t.dropParts()
+	t.beginPrivateOutput(&backup.settings, backup.meta.Feature)
 	if b.Lost == "" {
 		t.restoreDeleted(backup)
 		return outcome{}

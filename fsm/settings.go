@@ -97,7 +97,7 @@ var settingRules = []setting{
 	{"preempt_after_ms", 0, dayMS, func(s *model.Settings) *int64 { return &s.PreemptAfterMS }, nil,
 		"Minimum time that a `--preemptible` job runs before another job can preempt it."},
 	{"private_output", 0, 1, nil, func(s *model.Settings) *bool { return &s.PrivateOutput },
-		"With 1, only a job's owner and users who share a group with the owner can read the job's logs. Command lines stay public."},
+		"With 1, only a job's owner and users who share a group with the owner can read the job's logs. With 0, all users and viewers can. Command lines are always public."},
 	{"request_min_age_ms", 15 * minuteMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.RequestMinAgeMS }, nil,
 		"Minimum time that rc stores a request ID to detect duplicate requests."},
 	{"retain_disconnected_jobs", 0, 1, nil, func(s *model.Settings) *bool { return &s.RetainDisconnected },
@@ -202,6 +202,7 @@ func SettingDefault(name string) int64 {
 	s := model.DefaultSettings()
 	s.FairTurns, s.SkipFullGPUs, s.SmallestFirst = true, true, true // see beginDefaults
 	s.PreemptAfterMS = storedZero
+	s.PrivateOutput = true // see beginPrivateOutput
 	value, _ := SettingValue(s, name)
 	return value
 }

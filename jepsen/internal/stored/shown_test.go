@@ -62,9 +62,11 @@ var (
 	setupInSummary = regexp.MustCompile(` setup=\\"[^"]*"`)
 )
 
-// hideSetups removes the setup scripts that versions up to 0.10.0 showed to an administrator. Login
-// keeps them, because it has the owner's view.
-func (s *shown) hideSetups() {
+// makePrivate applies what an upgrade from 0.10.0 or older changes on purpose. It enables
+// private_output, and removes the setup scripts that an administrator saw. Login keeps them, because
+// it has the owner's view.
+func (s *shown) makePrivate() {
+	s.API["/v1/settings"] = strings.ReplaceAll(s.API["/v1/settings"], `"private_output":0`, `"private_output":1`)
 	for path, response := range s.API {
 		s.API[path] = setupField.ReplaceAllString(response, `"setup":"(private)"`)
 	}

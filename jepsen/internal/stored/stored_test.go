@@ -127,7 +127,7 @@ func open(t *testing.T, bin e2e.Binaries, commit string) *opened {
 		o.old.API[allJobs] = list
 		delete(o.old.API, fewerJobs)
 	}
-	o.old.hideSetups()
+	o.old.makePrivate()
 	o.token = o.old.AdminToken
 	return o
 }
