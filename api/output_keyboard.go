@@ -6,13 +6,12 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/relay"
 	"rcd/wire"
 )
 
 // A terminal echoes keyboard input, which may include passwords, into the job's stored logs. The
-// leader therefore restricts the logs to the job's owner before it forwards the first keystroke. If
-// other users are already streaming the logs, their access is rechecked after each record is read.
+// leader therefore restricts the logs to the job's owner before it forwards the first keystroke. That
+// also ends the streams that other users have open; see whileAllowed.
 
 // keyboardConn is a stream to the host of a job that runs in a terminal. Writes go through
 // passKeys, which makes the job's logs private before it forwards a keystroke.
@@ -57,39 +56,4 @@ func (s *server) passKeys(ctx context.Context, who Identity, job *model.Job, cli
 			return err
 		}
 	}
-}
-
-// untilTyped is a log stream for a user who is watching another user's terminal job. The stream
-// fails once the job's owner types into the terminal, because that makes the logs private.
-type untilTyped struct {
-	relay.Source
-	server *server
-	job    *model.Job
-}
-
-// sourceFor opens a job's logs for the caller who. Unlike the stream from s.source, the returned
-// stream fails if the job's owner makes the logs private, by typing, while another user is reading.
-func (s *server) sourceFor(ctx context.Context, who Identity, want output) (relay.Source, error) {
-	source, err := s.source(ctx, want)
-	if err != nil || want.job.Screen == "" || want.job.State.Terminal() || want.job.OwnedBy(who.Scope, submitterOf(who, "")) {
-		return source, err
-	}
-	return untilTyped{source, s, want.job}, nil
-}
-
-// Next returns the next record, or an error if the logs have become private.
-func (u untilTyped) Next(ctx context.Context) (relay.Record, error) {
-	record, err := u.Source.Next(ctx)
-	if err != nil {
-		return nil, err
-	}
-	v, err := u.server.viewOnce(context.WithoutCancel(ctx), ReadOptions{Stale: true})
-	if err != nil {
-		return nil, err
-	}
-	if row := v.Job(u.job.Number); row == nil || row.Typed {
-		return nil, &wire.StreamError{Code: string(command.NotJobOwner),
-			Message: u.job.Submitter + " has typed into job " + u.job.ID() + ", so only they can read its output; ask them for it"}
-	}
-	return record, nil
 }

@@ -1,8 +1,17 @@
 package api
 
 import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
 	"rcd/fsm/command"
+	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/relay"
+	"rcd/wire"
 )
 
 // private reports whether only a job's owner may read its logs. That is the case for:
@@ -22,11 +31,12 @@ func (v *view) mayRead(who Identity, job *model.Job) bool {
 	case !v.Settings().PrivateOutput:
 		return true
 	}
-	// With the private_output setting, the caller must share a group with the job's owner. Only a
-	// personal token proves the caller's user name: a name that the client declared does not count,
-	// nor does the name of a viewer or host token.
-	return who.Scope == model.UserScope(who.Name) && v.ShareGroup(who.Name, job.Account())
+	return hasPersonalToken(who) && v.ShareGroup(who.Name, job.Account())
 }
+
+// hasPersonalToken reports whether the caller's token proves their user name. A name that the client
+// declared does not count, nor does the name of a viewer or host token.
+func hasPersonalToken(who Identity) bool { return who.Scope == model.UserScope(who.Name) }
 
 // checkStream returns an error if the caller may not read a job's logs or, if writes is true, send
 // input to the job. Every route that does either calls it. Unlike checkOwner, it does not exempt
@@ -39,7 +49,7 @@ func (v *view) checkStream(who Identity, job *model.Job, submitter string, write
 	if !writes && v.mayRead(who, job) {
 		return nil
 	}
-	action, next := "read its output", "ask them for it"
+	action, allowed, next := "read its output", "its owner", "ask them for it"
 	if writes {
 		action, next = "send input to it", "an administrator can stop it: rc kill "+job.ID()
 	}
@@ -49,9 +59,62 @@ func (v *view) checkStream(who Identity, job *model.Job, submitter string, write
 	case job.Account() == "":
 		next = "if that is you, use the token that submitted it"
 	}
-	allowed := "its owner"
 	if !writes && !private(job) {
-		allowed, action = "its owner and those who share a group with them", action+" (setting private_output)"
+		allowed, next = sharingAdvice(who, job, next)
 	}
 	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only %s can %s; %s", job.ID(), job.Submitter, allowed, action, next)
+}
+
+// sharingAdvice returns who can read logs that private_output restricts, and next with the command
+// that would admit the caller. A group works only if both users have personal tokens.
+func sharingAdvice(who Identity, job *model.Job, next string) (allowed, advice string) {
+	if !hasPersonalToken(who) || job.Account() == "" {
+		return "its owner", next + ", or an administrator can open all logs to everyone: rc settings private_output 0"
+	}
+	users := []string{job.Account(), who.Name}
+	slices.Sort(users)
+	// A name that is specific to the pair keeps a pasted command from joining unrelated users.
+	group := "logs-" + notInGroupName.ReplaceAllString(strings.Join(users, "-"), "_")
+	return "its owner and those who share a group with them", fmt.Sprintf(
+		"%s, or an administrator can let you read each other's logs: rc group set %.64s --members %s",
+		next, group, textfmt.ShellWord(strings.Join(users, ",")))
+}
+
+// notInGroupName matches the characters of a user name that a group name cannot contain.
+var notInGroupName = regexp.MustCompile(`[^\w.-]`)
+
+// whileAllowed is a stream of another user's logs. It fails once the reader loses access, because
+// the owner typed into the job's terminal, or because a group or private_output changed.
+type whileAllowed struct {
+	relay.Source
+	server *server
+	reader Identity
+	job    *model.Job
+}
+
+// sourceFor opens a job's logs for the caller who. Unlike the stream from s.source, the returned
+// stream contains nothing that the job writes after the caller loses access.
+func (s *server) sourceFor(ctx context.Context, who Identity, want output) (relay.Source, error) {
+	source, err := s.source(ctx, want)
+	if err != nil || want.job.State.Terminal() || want.job.OwnedBy(who.Scope, submitterOf(who, "")) {
+		return source, err
+	}
+	return whileAllowed{source, s, who, want.job}, nil
+}
+
+// Next returns the next record, or an error if the reader has lost access.
+func (w whileAllowed) Next(ctx context.Context) (relay.Record, error) {
+	record, err := w.Source.Next(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v, err := w.server.viewOnce(context.WithoutCancel(ctx), ReadOptions{Stale: true})
+	if err != nil {
+		return nil, err
+	}
+	if row := v.Job(w.job.Number); row == nil || !v.mayRead(w.reader, row) {
+		return nil, &wire.StreamError{Code: string(command.NotJobOwner),
+			Message: "the output of job " + w.job.ID() + " has become private; ask " + w.job.Submitter + " for it"}
+	}
+	return record, nil
 }

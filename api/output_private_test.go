@@ -3,6 +3,7 @@ package api
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -38,7 +39,7 @@ func (c *cluster) wantReader(token string, allowed bool) {
 		n := c.nodes[via]
 		for _, route := range []string{"logs", "logs?tail=1", "logs?since=1h", "logs?stale=true"} {
 			resp, raw := n.do("GET", "/v1/jobs/j-1/"+route, token, "")
-			refused := resp.StatusCode == 403 && strings.Contains(raw, "private_output")
+			refused := resp.StatusCode == 403 && strings.Contains(raw, "an administrator can")
 			if strings.Contains(raw, secret) != allowed || refused == allowed {
 				c.t.Errorf("%s with %s through %s: %d %q", route, token, via, resp.StatusCode, raw)
 			}
@@ -83,6 +84,55 @@ func TestAClaimedNameSharesPrivateOutputWithNoGroup(t *testing.T) {
 		c.wantReader(clientToken, true)
 		c.wantReader("rc_ann", false)
 		c.wantReader("rc_bob", false)
+	})
+}
+
+func TestARefusalToShowLogsAdvisesWhatWouldAdmitTheReader(t *testing.T) {
+	const setting = "rc settings private_output 0"
+	withTeam(t, func(t *testing.T, c *cluster, n *node) {
+		c.token("rc_dee", "dee@lab", model.RoleClient, 0)
+		n.submitAs("rc_ann", submitTraining)
+		n.submitAs(clientToken, submitTraining)
+		c.setPrivateOutput(1)
+		for _, want := range []struct{ token, job, command string }{
+			{"rc_cat", "j-1", "rc group set logs-ann-cat --members ann,cat"},
+			{"rc_dee", "j-1", "rc group set logs-ann-dee_lab --members ann,dee@lab"},
+			{"rc_wall", "j-1", setting},
+			{adminToken, "j-1", setting},
+			{"rc_cat", "j-2", setting},
+		} {
+			if _, raw := n.do("GET", "/v1/jobs/"+want.job+"/logs", want.token, ""); !strings.Contains(raw, want.command+`"`) {
+				t.Errorf("the logs of %s with %s: %s; want the advice %s", want.job, want.token, raw, want.command)
+			}
+		}
+	})
+}
+
+func TestAnOpenLogStreamEndsWhenItsReaderLosesAccess(t *testing.T) {
+	withTeam(t, func(t *testing.T, c *cluster, n *node) {
+		n.submitAs("rc_ann", submitTraining)
+		c.start(1)
+		read := func(token string) chan string {
+			text := make(chan string, 1)
+			go func() { text <- n.readUntilBroken("/v1/jobs/j-1/logs", token) }()
+			return text
+		}
+		printLine := func(line string) {
+			c.spool(1).print(line + "\n")
+			time.Sleep(time.Second)
+		}
+		ann, bob, cat := read("rc_ann"), read("rc_bob"), read("rc_cat")
+		printLine("all")
+		c.setPrivateOutput(1)
+		printLine("group")
+		c.must(&command.GroupRemove{Name: "vision"})
+		printLine("owner")
+		c.finish(1, model.EndExited, 0, "")
+		for text, want := range map[chan string]string{cat: "all\n", bob: "all\ngroup\n", ann: "all\ngroup\nowner\n"} {
+			if got := <-text; got != want {
+				t.Errorf("an open stream returned %q, want %q", got, want)
+			}
+		}
 	})
 }
 

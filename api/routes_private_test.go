@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -40,8 +41,9 @@ func (p *privateData) job(what string) string {
 func plantPrivateData(c *cluster, n *node) *privateData {
 	c.allowBundles()
 	c.addIssuer()
-	c.must(&command.MemberPut{ID: "c1", Supports: command.LevelProblemTitles})
-	c.must(&command.FeatureRaise{Level: command.LevelProblemTitles})
+	const level = version.PreviousLevel + 1
+	c.must(&command.MemberPut{ID: "c1", Supports: level})
+	c.must(&command.FeatureRaise{Level: level})
 	c.token("rc_ann", "ann", model.RoleClient, 0)
 	c.token("rc_bob", "bob", model.RoleClient, 0)
 	n.submitAs("rc_bob", `{"device_id":"box:gpu0","command":["train"]}`)
@@ -59,6 +61,7 @@ func plantPrivateData(c *cluster, n *node) *privateData {
 	c.failSetup(2)
 	n.submitAs(p.owner, p.job("running job")) // j-3
 	c.start(3)
+	c.spool(3).print(p.plant("log") + "\n")
 	n.submitAs(p.owner, `{"job":"j-3","command":["cat"],"stdio":"pipe","env":{"KEY":"`+p.plant("pipe variable")+`"}}`) // j-4
 	c.start(4)
 	n.submitAs(p.owner, p.job("queued job"))                                          // j-5
@@ -128,8 +131,7 @@ func (p *privateData) find(n *node, r route, path, token string) (status int, pl
 	return resp.StatusCode, places
 }
 
-// The routes come from the router, so a new route is covered automatically. The dashboard, rc mcp
-// and rc debug have no data other than what these routes return to their user's token.
+// The routes come from the router, so a new route is covered automatically.
 func TestNoReadingRouteShowsPrivateDataToOthers(t *testing.T) {
 	routes := slices.DeleteFunc(newServer(Config{Logger: slog.New(slog.DiscardHandler)}, nil).routes(), func(r route) bool {
 		return !strings.HasPrefix(r.pattern, http.MethodGet) && r.readClass() == exempt
