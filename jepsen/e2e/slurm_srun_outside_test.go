@@ -15,7 +15,7 @@ func TestSrunOutsideOfAJobRunsOnTheClientsStreams(t *testing.T) {
 	me := slurmUser{c, t, c.SharedDir(), ClientToken}
 	me.want("echo in | srun -Q -N2 --gres=gpu:1 -l cat | sort", "0: in 1: in")
 	const token = "hf_4f1c9a7e5b2d8c3a"
-	me.want("HF_TOKEN="+token+" LABEL_KEY=sentiment srun -Q printenv HF_TOKEN LABEL_KEY | tr -d '*'; ls", "sentiment")
+	me.want("HF_TOKEN="+token+" LABEL_KEY=sentiment srun -Q printenv HF_TOKEN LABEL_KEY | cat; ls", token+" sentiment")
 	me.want("export HF_TOKEN="+token+"; srun -Q test $HF_TOKEN", "")
 	if list := c.MustRC("jobs", "-o", "json"); !strings.Contains(list, "srun") || strings.Contains(list, token) {
 		t.Errorf("want the jobs of srun without their arguments:\n%s", list)

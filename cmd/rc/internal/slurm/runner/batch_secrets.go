@@ -9,8 +9,12 @@ import (
 )
 
 // secrets returns the exported tokens, which rc logs must not show. The program of the job masks them,
-// and not its shim, so that sbatch needs nothing from controllers and agents.
+// and not its shim, so that sbatch needs nothing from controllers and agents. The job of an srun has
+// none: its logs are what srun prints, which may be data for a file or a pipe.
 func (b *Batch) secrets() *mask.Set {
+	if b.Attached {
+		return nil
+	}
 	var tokens []string
 	for _, pair := range b.Env {
 		if name, value, _ := strings.Cut(string(pair), "="); envfile.IsToken(name, value) {

@@ -5,11 +5,10 @@ import (
 	"testing"
 )
 
-func TestOnlyTokensAreMasked(t *testing.T) {
+func TestOnlyTheLogsOfSbatchAreMaskedAndOnlyTokens(t *testing.T) {
 	const token = "hf_4f1c9a7e5b2d8c3a"
 	env := [][]byte{[]byte("HF_TOKEN=" + token), []byte("LABEL_KEY=sentiment")}
-	want := strings.Repeat("*", len(token)) + " sentiment"
-	for _, srun := range []bool{false, true} {
+	for srun, want := range map[bool]string{false: strings.Repeat("*", len(token)) + " sentiment", true: token + " sentiment"} {
 		var got strings.Builder
 		w := newLogWriter(&got, (&Batch{Env: env, Attached: srun}).secrets())
 		if _, err := w.Write([]byte(token + " sentiment")); err != nil {
