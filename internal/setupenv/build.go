@@ -30,10 +30,8 @@ const (
 // returns it.
 func (j *job) build(dir string, base *built) (*built, error) {
 	reason, advice := j.why()
+	// The script stays out of the logs: it may contain a password, and the owner's groups can read them.
 	j.say("building the environment (%s)", reason)
-	for line := range strings.Lines(strings.TrimSpace(j.Text)) {
-		j.say("  %s", strings.TrimRight(line, "\n"))
-	}
 	begun := time.Now()
 	output := &tail{}
 	w := &builder{job: j, dir: dir, base: base, output: io.MultiWriter(j.stderr, output)}

@@ -130,6 +130,15 @@ func TestABuildLeavesTheModesOfLinkedFilesAndTheLastLineOfAFailure(t *testing.T)
 	}
 }
 
+func TestABuildDoesNotPrintItsScript(t *testing.T) {
+	for _, script := range []string{": hunter2", ": hunter2; exit 3"} {
+		out, _ := newHost(t).command(Plan{Text: script}, nil, ":").CombinedOutput() // the second build fails
+		if !strings.Contains(string(out), "building the environment") || strings.Contains(string(out), "hunter2") {
+			t.Errorf("want a build without the text of %q, got:\n%s", script, out)
+		}
+	}
+}
+
 func TestOnlyWhatABuildHasUsedCausesTheNext(t *testing.T) {
 	h := newHost(t)
 	p := Plan{Text: `cat list > "$RC_ENV/packages"; echo "${FLAVOUR}$TOKEN" >> "$RC_ENV/packages"; mv lib.py "$RC_ENV/"`, GPU: "8.0", Secrets: []string{"TOKEN", "PIP_TOKEN"}}
