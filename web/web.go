@@ -11,6 +11,7 @@ import (
 	"html/template"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"path"
@@ -60,6 +61,18 @@ func New(config Config) http.Handler {
 	d := &dashboard{Config: config, mux: http.NewServeMux(), protection: http.NewCrossOriginProtection()}
 	d.limiter = turns.New(turns.Slots(), pageQueueWait, nil)
 	d.templates = sync.OnceValue(d.parseTemplates) // at the first request, because rc ui may serve only the API
+	for pattern, handler := range d.routes() {
+		d.mux.HandleFunc(pattern, handler)
+	}
+	return d.protection.Handler(withHeaders(d.mux))
+}
+
+// Routes returns the sorted patterns of the dashboard's routes, in the syntax of http.ServeMux.
+func Routes() []string { return slices.Sorted(maps.Keys(new(dashboard).routes())) }
+
+// routes returns the handlers by pattern.
+func (d *dashboard) routes() map[string]http.HandlerFunc {
+	all := map[string]http.HandlerFunc{}
 	for at, p := range map[string]page{
 		"/{$}":           {"overview.html", (*visit).overview},
 		"/jobs":          {"jobs.html", (*visit).jobs},
@@ -84,7 +97,7 @@ func New(config Config) http.Handler {
 		"/services":        {"services.html", (*visit).services},
 		"/services/{name}": {"service.html", (*visit).service},
 	} {
-		d.mux.HandleFunc("GET "+at, d.show(p))
+		all["GET "+at] = d.show(p)
 	}
 	for at, act := range map[string]action{
 		"/services/{name}/start":  (*visit).startService,
@@ -100,19 +113,19 @@ func New(config Config) http.Handler {
 		"/hosts/{name}/return": (*visit).undrain,
 		"/holds":               (*visit).hold,
 	} {
-		d.mux.HandleFunc("POST "+at, d.act(act))
+		all["POST "+at] = d.act(act)
 	}
-	d.mux.HandleFunc("GET /jobs/{id}/live", d.live((*visit).liveOutput))
-	d.mux.HandleFunc("GET /jobs/{id}/output", d.download)
-	d.mux.HandleFunc("GET /jobs/{id}/results/download", d.result((*visit).sendDownload))
-	d.mux.HandleFunc("GET /jobs/{id}/results/picture", d.result((*visit).sendPicture))
-	d.mux.HandleFunc("GET /jobs/{id}/gpus", d.gpus)
-	d.mux.HandleFunc("GET /live", d.live((*visit).liveEvents))
-	d.mux.HandleFunc("GET /static/{file}", asset)
-	d.mux.Handle("GET /favicon.ico", http.RedirectHandler("/static/icon.svg", http.StatusMovedPermanently)) // for pages that name no icon
-	d.mux.HandleFunc("POST /sign-in", d.signIn)
-	d.mux.HandleFunc("POST /sign-out", d.signOut)
-	return d.protection.Handler(withHeaders(d.mux))
+	all["GET /jobs/{id}/live"] = d.live((*visit).liveOutput)
+	all["GET /jobs/{id}/output"] = d.download
+	all["GET /jobs/{id}/results/download"] = d.result((*visit).sendDownload)
+	all["GET /jobs/{id}/results/picture"] = d.result((*visit).sendPicture)
+	all["GET /jobs/{id}/gpus"] = d.gpus
+	all["GET /live"] = d.live((*visit).liveEvents)
+	all["GET /static/{file}"] = asset
+	all["GET /favicon.ico"] = http.RedirectHandler("/static/icon.svg", http.StatusMovedPermanently).ServeHTTP // for pages that name no icon
+	all["POST /sign-in"] = d.signIn
+	all["POST /sign-out"] = d.signOut
+	return all
 }
 
 // IsAPI reports whether a path belongs to the API. The dashboard has all others.
