@@ -39,8 +39,8 @@ var (
 	sha256Text    = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
 )
 
-// planted describes where the user ann has planted texts.
-type planted struct {
+// plantedData describes where the user ann has planted texts.
+type plantedData struct {
 	running string   // the ID of her running job
 	ids     []string // of her jobs and her array, and of the host and device that they use
 	files   []string // the paths of her files, relative to a job's directory or absolute
@@ -48,7 +48,7 @@ type planted struct {
 }
 
 // plant gives ann a finished job, a finished array and a running job. token is one of hers.
-func plant(c *Cluster, ann colleague, token string) planted {
+func plant(c *Cluster, ann colleague, token string) plantedData {
 	const run = `rc run --detach --sync . --env NOTE=planted-variable --setup ': planted-setup' `
 	ann.must("cat >plant.sh <<'EOF'\n" + plantScript + "EOF")
 	finished := ann.must(run + "sh plant.sh 0")
@@ -56,7 +56,7 @@ func plant(c *Cluster, ann colleague, token string) planted {
 	ann.must("rc wait " + finished + " " + array)
 	running := ann.must(run + "sh plant.sh 1000")
 	temporary := c.awaitLog(ann, running, `planted-log (/.*)`)
-	p := planted{
+	p := plantedData{
 		running: running,
 		ids:     []string{finished, array, running, "ann", "box", "box:gpu0"},
 		files:   []string{".", "result.txt", "plant.sh", temporary + "/note"},
@@ -85,7 +85,7 @@ func (c *Cluster) awaitLog(u colleague, job, pattern string) (group string) {
 }
 
 // paths fills the placeholders of a route's pattern in every way, and appends each query.
-func (p planted) paths(pattern string, queries []string) (paths []string) {
+func (p plantedData) paths(pattern string, queries []string) (paths []string) {
 	switch first := placeholder.FindString(pattern); first {
 	case "":
 		for _, query := range queries {
@@ -106,7 +106,7 @@ func (p planted) paths(pattern string, queries []string) (paths []string) {
 }
 
 // apiPaths returns requests for every GET route in the OpenAPI document, which the router generates.
-func (p planted) apiPaths(c *Cluster) (paths []string) {
+func (p plantedData) apiPaths(c *Cluster) (paths []string) {
 	var document struct {
 		Paths map[string]map[string]struct{ Parameters []struct{ Name string } }
 	}
@@ -140,7 +140,7 @@ func (p planted) apiPaths(c *Cluster) (paths []string) {
 }
 
 // dashboardPaths returns requests for every GET route of the dashboard.
-func (p planted) dashboardPaths() (paths []string) {
+func (p plantedData) dashboardPaths() (paths []string) {
 	for _, route := range web.Routes() {
 		pattern, reads := strings.CutPrefix(route, "GET ")
 		if !reads {
@@ -187,7 +187,7 @@ func (c *Cluster) readAs(token, path string, header ...string) string {
 }
 
 // readWithMCP calls every read-only tool of rc mcp, and passes each result to found.
-func (p planted) readWithMCP(c *Cluster, token string, found func(request, response string)) {
+func (p plantedData) readWithMCP(c *Cluster, token string, found func(request, response string)) {
 	a := startAgentAs(c.t.(*testing.T), c, token)
 	for tool, err := range a.Tools(c.t.Context(), nil) {
 		if err != nil {
@@ -217,7 +217,7 @@ func (p planted) readWithMCP(c *Cluster, token string, found func(request, respo
 
 // search tries every way of reading with a token. It returns a request that showed each place, by
 // interface and place.
-func (p planted) search(c *Cluster, token string) map[string]map[string]string {
+func (p plantedData) search(c *Cluster, token string) map[string]map[string]string {
 	shown := map[string]map[string]string{}
 	through := func(name string) func(request, response string) {
 		shown[name] = map[string]string{}
