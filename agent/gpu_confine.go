@@ -49,6 +49,7 @@ func (a *agent) confine(j *job, spec *shim.Spec) (err error) {
 	spec.Container, spec.Outer, err = a.container(j, spec.StartJob, access)
 	if spec.Container != nil {
 		spec.ContainerOptions = a.settings().ContainerOptions
+		spec.Pull = a.pullPolicy(spec.StartJob)
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Pull is the policy for when a host downloads a job's container image. The empty value means
-// PullMissing.
+// Pull is the policy for when a host downloads a job's container image. The empty value is like
+// PullMissing, but also replaces a cached image whose tag has been pushed again.
 type Pull string
 
 // The policies match those of docker run --pull.

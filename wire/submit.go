@@ -134,7 +134,7 @@ type SubmitRequest struct {
 	// Entrypoint is a program that replaces the image's entrypoint. An empty string removes the
 	// entrypoint.
 	Entrypoint *string `json:"entrypoint,omitempty"`
-	// Pull is when the host downloads the image: always, missing or never. The default is missing.
+	// Pull is when the host downloads the image: always, missing or never. By default, if it is missing or outdated.
 	Pull string `json:"pull,omitempty"`
 	// NoGPU runs the job in a CPU slot (a host's capacity for one CPU-only job), where it sees no
 	// GPU. Selector is then optional, and chooses the host by its labels.

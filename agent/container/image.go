@@ -26,6 +26,8 @@ type Image struct {
 	Dir             string   // its WORKDIR; "" if that is /
 	Path            string   // its variable PATH, or ""
 	Env             []string // its variables, as NAME=VALUE
+
+	hasRepositoryDigest bool // the engine has recorded Digest for the repository of the name
 }
 
 // Command returns what the image runs for arguments; without any, for its default ones.
@@ -36,7 +38,7 @@ func (i Image) Command(arguments []string) []string {
 	return slices.Concat(i.Entrypoint, arguments)
 }
 
-// Pull is Obtain with the default policy, for a caller that needs nothing of the image.
+// Pull is Obtain with model.PullMissing, for a caller that needs nothing of the image.
 func (c Container) Pull(ctx context.Context, image string, progress io.Writer) error {
 	_, err := c.Obtain(ctx, image, model.PullMissing, progress)
 	return err
@@ -48,6 +50,8 @@ func (c Container) Obtain(ctx context.Context, name string, policy model.Pull, p
 	if policy != model.PullAlways {
 		image, err := c.Engine.local(ctx, name)
 		switch {
+		case err == nil && policy == "":
+			return c.refresh(ctx, name, image, progress)
 		case err == nil || ctx.Err() != nil:
 			return image, err
 		case policy == model.PullNever:
@@ -126,9 +130,13 @@ func (e Engine) inspect(ctx context.Context, name string) (Image, error) {
 			search = value
 		}
 	}
+	digest := digestOf(name, found.ID, found.RepoDigests)
 	return Image{
-		ID: found.ID, Digest: digestOf(name, found.ID, found.RepoDigests), Entrypoint: found.Config.Entrypoint, Cmd: found.Config.Cmd,
+		ID: found.ID, Digest: digest, Entrypoint: found.Config.Entrypoint, Cmd: found.Config.Cmd,
 		Dir: strings.TrimSuffix(path.Clean("/"+found.Config.WorkingDir), "/"), Path: search, Env: found.Config.Env,
+		hasRepositoryDigest: slices.ContainsFunc(found.RepoDigests, func(entry string) bool {
+			return shortName(entry) == shortName(repositoryOf(name))+"@"+digest
+		}),
 	}, nil
 }
 
@@ -137,21 +145,29 @@ func digestOf(name, id string, digests []string) string {
 	if _, digest, pinned := strings.Cut(name, "@"); pinned {
 		return digest
 	}
-	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
-		name = name[:colon]
-	}
-	short := func(name string) string {
-		return strings.TrimPrefix(strings.TrimPrefix(name, "docker.io/"), "library/")
-	}
+	name = repositoryOf(name)
 	for _, prefixed := range []bool{false, true} { // Podman adds a registry to a name without one
 		for _, entry := range digests {
 			repository, digest, _ := strings.Cut(entry, "@")
-			if short(repository) == short(name) || prefixed && strings.HasSuffix(repository, "/"+name) {
+			if shortName(repository) == shortName(name) || prefixed && strings.HasSuffix(repository, "/"+name) {
 				return digest
 			}
 		}
 	}
 	return "sha256:" + strings.TrimPrefix(id, "sha256:") // Podman omits it
+}
+
+// repositoryOf returns a name without its tag. The name must have no digest.
+func repositoryOf(name string) string {
+	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
+		return name[:colon]
+	}
+	return name
+}
+
+// shortName returns a name without the prefixes that Docker Hub implies.
+func shortName(name string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(name, "docker.io/"), "library/")
 }
 
 // download requests an image from its registry.
@@ -174,6 +190,8 @@ func (c Container) download(ctx context.Context, image string, progress io.Write
 		return marked{err, ErrNoSpace}
 	case pullNoEngine, pullUnreachable:
 		return marked{err, ErrHost}
+	case pullMissing:
+		return cmp.Or(c.Engine.unavailable(ctx), error(marked{err, errNotInRegistry}))
 	default:
 		return cmp.Or(c.Engine.unavailable(ctx), err) // "permission denied" can also be about the socket of the engine
 	}

@@ -30,7 +30,7 @@ type containerFlags struct {
 	Image      string   `placeholder:"IMAGE" help:"Run in this container image, using Docker or Podman on the host."`
 	Mount      []string `placeholder:"DIR[:ro]" sep:"none" help:"Mount this host directory into the --image container. Repeatable."`
 	Entrypoint *string  `placeholder:"PROGRAM" help:"Override the image's entrypoint; '' removes it."`
-	Pull       string   `placeholder:"WHEN" help:"When to pull the image: always, missing (the default) or never."`
+	Pull       string   `placeholder:"WHEN" help:"When to pull the image: always, missing or never. By default, if it is missing or outdated."`
 }
 
 // withEntrypoint returns a command after the program of --entrypoint, if there is one.

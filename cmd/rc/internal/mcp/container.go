@@ -7,7 +7,7 @@ type ContainerArgs struct {
 	Image      string   `json:"image,omitempty" jsonschema:"Container image. Must include bash."`
 	Mounts     []string `json:"mounts,omitempty" jsonschema:"Host directories to mount: DIR or DIR:ro."`
 	Entrypoint *string  `json:"entrypoint,omitempty" jsonschema:"Override the image entrypoint, which receives bash -c COMMAND. Empty for none."`
-	Pull       string   `json:"pull,omitempty" jsonschema:"always, missing (default) or never."`
+	Pull       string   `json:"pull,omitempty" jsonschema:"always, missing or never. Default: if missing or outdated."`
 }
 
 // with returns a request with the container.
