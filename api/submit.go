@@ -143,7 +143,10 @@ func (c *call) jobSpec(in wire.SubmitRequest) (model.JobSpec, error) {
 	if err == nil && (in.IdempotencyKey == "" || len(spec.Secrets) > 0 || spec.ValidateOptions() == nil) {
 		err = spec.Validate()
 	}
-	return spec, specRefusal(err)
+	if err != nil {
+		return spec, specRefusal(err)
+	}
+	return spec, checkLauncher(&spec)
 }
 
 // specRefusal returns the refusal for the error of an invalid job, or nil.
