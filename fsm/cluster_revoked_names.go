@@ -71,7 +71,8 @@ func (v *View) isFormerUser(name string) bool {
 		}
 	}
 	for _, s := range v.services.scan {
-		if s.Identity == model.UserScope(name) {
+		sharedWith := name != model.ShareAll && slices.Contains(s.Share, name)
+		if sharedWith || s.Identity == model.UserScope(name) {
 			return true
 		}
 	}

@@ -61,23 +61,27 @@ func afterSteps(t *testing.T, steps ...any) *log {
 
 func TestARevokedNameIsRefusedToNewcomers(t *testing.T) {
 	group := &command.GroupSet{Name: "vision", Add: []string{"zoe"}}
+	owned, shared := llm(gpus(1, 0, 0)), llm(gpus(1, 0, 0))
+	owned.Identity, shared.Share = model.UserScope("zoe"), []string{"zoe"}
 	for name, steps := range map[string][]any{
-		"by name":                       {tokenFor("zoe", "a"), tokenFor("zoe", "b"), revokeZoe},
-		"by ID":                         {tokenFor("zoe", "a"), tokenFor("zoe", "b"), revoking("t-2"), revoking("t-1")},
-		"an administrator":              {withRole(model.RoleAdmin, tokenFor("zoe", "a")), revokeZoe},
-		"a viewer":                      {withRole(model.RoleViewer, tokenFor("zoe", "a")), revokeZoe},
-		"a caller":                      {withRole(model.RoleCaller, tokenFor("zoe", "a")), revokeZoe},
-		"a join code remains":           {tokenFor("zoe", "a"), codeFor("zoe", "b"), revoking("t-1")},
-		"a host has the name":           {tokenFor("zoe", "a"), withRole(model.RoleAgent, tokenFor("zoe", "b")), revoking("t-1")},
-		"a host gets the name":          {tokenFor("zoe", "a"), revokeZoe, withRole(model.RoleAgent, tokenFor("zoe", "b"))},
-		"the user's code went unused":   {tokenFor("zoe", "a"), revokeZoe, forSameUser(codeFor("zoe", "b")), aDayLater{}},
-		"expired, in a group":           {forAnHour(tokenFor("zoe", "a")), group, aDayLater{}, revokeZoe},
-		"a sign-in by name":             {zoeSignsIn("a"), revokeZoe},
-		"a sign-in by ID":               {zoeSignsIn("a"), revoking("t-1")},
-		"an expired sign-in":            {zoeSignsIn("a"), aDayLater{}, revokeZoe},
-		"unblocked, but not signed in":  {zoeSignsIn("a"), revokeZoe, unblockZoe},
-		"the issuer was removed":        {zoeSignsIn("a"), &command.IssuerRemove{Name: "staff"}},
-		"the user has got another name": {zoeSignsIn("a"), rebind("zed", "1")},
+		"no token, but a service":        {owned, revokeZoe},
+		"no token, but a shared service": {shared, revokeZoe},
+		"by name":                        {tokenFor("zoe", "a"), tokenFor("zoe", "b"), revokeZoe},
+		"by ID":                          {tokenFor("zoe", "a"), tokenFor("zoe", "b"), revoking("t-2"), revoking("t-1")},
+		"an administrator":               {withRole(model.RoleAdmin, tokenFor("zoe", "a")), revokeZoe},
+		"a viewer":                       {withRole(model.RoleViewer, tokenFor("zoe", "a")), revokeZoe},
+		"a caller":                       {withRole(model.RoleCaller, tokenFor("zoe", "a")), revokeZoe},
+		"a join code remains":            {tokenFor("zoe", "a"), codeFor("zoe", "b"), revoking("t-1")},
+		"a host has the name":            {tokenFor("zoe", "a"), withRole(model.RoleAgent, tokenFor("zoe", "b")), revoking("t-1")},
+		"a host gets the name":           {tokenFor("zoe", "a"), revokeZoe, withRole(model.RoleAgent, tokenFor("zoe", "b"))},
+		"the user's code went unused":    {tokenFor("zoe", "a"), revokeZoe, forSameUser(codeFor("zoe", "b")), aDayLater{}},
+		"expired, in a group":            {forAnHour(tokenFor("zoe", "a")), group, aDayLater{}, revokeZoe},
+		"a sign-in by name":              {zoeSignsIn("a"), revokeZoe},
+		"a sign-in by ID":                {zoeSignsIn("a"), revoking("t-1")},
+		"an expired sign-in":             {zoeSignsIn("a"), aDayLater{}, revokeZoe},
+		"unblocked, but not signed in":   {zoeSignsIn("a"), revokeZoe, unblockZoe},
+		"the issuer was removed":         {zoeSignsIn("a"), &command.IssuerRemove{Name: "staff"}},
+		"the user has got another name":  {zoeSignsIn("a"), rebind("zed", "1")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := afterSteps(t, steps...)
@@ -161,21 +165,24 @@ func TestRevokedNamesSurviveSnapshotsAndBackups(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.ok(revoking("bob"))
-	next := afterSteps(t, tokenFor("eve", "c"), revoking("eve"))
-	lost := newLog(t)
-	lost.begin(featureLevel)
-	lost.ok(tokenFor("bob", "d"))
-	lost.ok(revoking("bob"))
 	if r := l.restore(backup, command.BackupRestore{}); r.Code != command.OK {
 		t.Fatal(r)
 	}
 	l.refused(command.NameRevoked, tokenFor("ann", "new"))
 	l.refused(command.NameRevoked, tokenFor("bob", "new"))
 
-	if r := lost.restore(next.backup(), command.BackupRestore{Lost: "old"}); r.Code != command.OK {
+	next := beganAt(t, featureLevel)
+	next.ok(tokenFor("ann", "newcomer"))
+	next.ok(tokenFor("eve", "c"))
+	next.ok(revoking("eve"))
+	if r := next.restore(backup, command.BackupRestore{Lost: "old"}); r.Code != command.OK {
 		t.Fatal(r)
 	}
-	lost.refused(command.NameRevoked, tokenFor("eve", "new"))
+	if next.m.View().Token(secretHash("newcomer")) != nil {
+		t.Error("a token from before the restore has inherited a revoked name")
+	}
+	next.refused(command.NameRevoked, tokenFor("ann", "new"))
+	next.refused(command.NameRevoked, tokenFor("eve", "new"))
 }
 
 func TestARevocationBeyondTheLimitForgetsTheOldestName(t *testing.T) {

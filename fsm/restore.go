@@ -121,7 +121,7 @@ func (t *txn) restoreDeleted(backup *View) {
 }
 
 // restoreLost replaces this table, which has no hosts and jobs, by that of a lost cluster. The
-// controllers and the tokens of this cluster stay valid.
+// controllers and the tokens of this cluster stay valid, except for sign-ins and revoked names.
 func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 	now := *t.View
 	meta := now.meta
@@ -141,6 +141,9 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 		if row.Issuer != "" {
 			continue // the backup may bind its name to another person
 		}
+		if row.Role.IsUser() && t.revokedNameLike(row.Name) != "" {
+			continue // nobody has confirmed that this is the user whom the lost cluster revoked
+		}
 		t.reserveName(row.Name)
 		t.meta.LastToken++ // the backup has another token with the same number
 		own := *row
@@ -157,6 +160,11 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 			t.revokeSignIns(*restored)
 		}
 	}
+	var revoked []string
+	for name := range now.revoked.scan {
+		revoked = append(revoked, name)
+	}
+	t.recordRevokedNames(revoked...)
 	t.addGap(backup.NowMS())
 	t.mergeAudit(&now, passedMS)
 	t.dropClaims()

@@ -6,6 +6,25 @@ import (
 	"testing"
 )
 
+func TestARevokedNameReturnsOnlyToTheSameUser(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	create := []string{"token", "create", "--role", "client", "--name", "eve", "--secret"}
+	c.MustRC(create...)
+	c.MustRC("token", "revoke", "eve")
+	stdout, refusal, code := c.exitOf("", create...)
+	_, flag, advised := strings.Cut(refusal, " add ")
+	if code == 0 || stdout != "" || !advised {
+		t.Fatalf("exit code %d, want a refusal that names a flag: %s%s", code, stdout, refusal)
+	}
+	token := strings.TrimSpace(c.MustRC(append(create, strings.Fields(flag)[0])...))
+	cmd, _, stderr := c.RC(t.Context(), "whoami")
+	cmd.Env = c.Env(token)
+	if err := cmd.Run(); err != nil {
+		t.Errorf("the new token does not work: %v\n%s", err, stderr)
+	}
+}
+
 func TestARevocationNamesTheWorkThatContinues(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
