@@ -61,7 +61,6 @@ func plant(c *Cluster, ann colleague, token string) plantedData {
 		ids:     []string{finished, array, running, "ann", "box", "box:gpu0"},
 		files:   []string{".", "result.txt", "plant.sh", temporary + "/note"},
 	}
-	ann.must("rc save " + running)
 	for _, job := range []string{finished, running} {
 		text := c.readAs(token, "/v1/jobs/"+job) + c.readAs(token, "/v1/jobs/"+job+"/results")
 		p.sums = append(p.sums, sha256Text.FindAllString(text, -1)...)
