@@ -178,7 +178,9 @@ func (v *againCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	(&placementFlags{Select: v.Select}).warnOfSelector(a)
+	if err := a.checkRedirect(); err != nil {
+		return err
+	}
 	a.interactive = v.Interactive && term.Interactive()
 	r, err := v.runner(a, v.As, "", v.Timeout)
 	if err != nil {

@@ -30,7 +30,9 @@ func (v *devicesCmd) Run(a *app, c *client.Client) error {
 		list = c.SlotsSince
 	}
 	if v.Select != "" {
-		a.warnOfRedirect()
+		if err := a.checkRedirect(); err != nil {
+			return err
+		}
 		list = func(ctx context.Context, since client.Since) ([]wire.DeviceView, uint64, error) {
 			return a.cluster(c).MatchingDevices(ctx, v.Select, v.Slots, since)
 		}

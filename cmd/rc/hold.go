@@ -52,7 +52,9 @@ func (v *holdCmd) Run(a *app) error {
 	if err := v.complete(v.Device, v.Image); err != nil {
 		return err
 	}
-	v.warnOfSelector(a)
+	if err := a.checkRedirect(); err != nil {
+		return err
+	}
 	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, Count: int(v.Count)}), v.Timeout)
 	if err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
-	"rcd/model/selector"
 )
 
 // placementFlags select one or more devices of one host; by default, any GPU.
@@ -117,12 +116,4 @@ func (v *placementFlags) countFlag() string {
 		return "--gpus"
 	}
 	return "--count"
-}
-
-// warnOfSelector prints a warning if the selector is probably not what the user means, also with -o json.
-func (v *placementFlags) warnOfSelector(a *app) {
-	a.warnOfRedirect()
-	if parsed, err := selector.Parse(v.Select); err == nil && parsed.Warning() != "" {
-		fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(parsed.Warning()))
-	}
 }

@@ -6,7 +6,9 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
+	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/textfmt"
 )
 
@@ -15,10 +17,16 @@ var comparisonRest = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(=[0-9].*|[0-9]+(\.[0-9]+)*(?i:[kmgt]i?b?)?(,.*)?)$`)
 })
 
-// warnOfRedirect warns if the shell has taken the > of a comparison for a redirection.
-func (a *app) warnOfRedirect() {
+// comparedLabel matches the labels that every GPU or host has, so that they select nothing without a value.
+var comparedLabel = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(vram|vram_free|cuda|driver|compute_cap|cpus|mem_total|mem_free)$`)
+})
+
+// checkRedirect refuses a command line in which the shell has taken the > of a comparison for a
+// redirection. It only warns if the redirection may be intended, as in --select nvlink > 1.
+func (a *app) checkRedirect() error {
 	if a.line == nil {
-		return
+		return nil
 	}
 	typed := ""
 	for _, step := range a.line.Path {
@@ -26,39 +34,61 @@ func (a *app) warnOfRedirect() {
 			typed = a.line.Value(step).String()
 		}
 	}
-	if text := redirectWarning(typed, os.Stdout); text != "" {
+	text, certain := findRedirect(typed, os.Stdout)
+	if certain {
+		return &failure.Usage{Text: text}
+	}
+	if text != "" {
 		a.warn(text)
 	}
+	return nil
 }
 
-// redirectWarning looks for the file that such a redirection creates. selector is the value of --select.
-func redirectWarning(selector string, stdout *os.File) string {
-	output, err := stdout.Stat()
-	if err != nil || !output.Mode().IsRegular() {
-		return ""
+// findRedirect returns a message about such a redirection, or "". selector is the value of --select.
+func findRedirect(selector string, stdout *os.File) (text string, certain bool) {
+	name, isOutput := redirectedFile(stdout)
+	if name == "" {
+		return "", false
 	}
 	lastTerm := selector[strings.LastIndex(selector, ",")+1:]
 	lacksValue := lastTerm != "" && !strings.ContainsAny(lastTerm, "=<>!~")
-	entries, _ := os.ReadDir(".") // the warning is optional
+	neverIntended := isOutput && strings.HasPrefix(name, "=")
+	problem := fmt.Sprintf("your shell treated > as a redirection and created the file %q", name)
+	switch {
+	case lacksValue:
+		text = problem + "; put the comparison in quotes: --select " + textfmt.ShellWord(selector+">"+name)
+		return text, neverIntended || comparedLabel().MatchString(lastTerm)
+	case neverIntended:
+		return problem + "; put the argument that contains >= in quotes", true
+	}
+	return "", false
+}
+
+// redirectedFile returns the file in the current directory that is named like the rest of a
+// comparison, or "". It prefers the file that is stdout. Otherwise, a later redirection may have
+// left the file empty, and it returns the newest such file, because earlier commands leave others.
+func redirectedFile(stdout *os.File) (name string, isOutput bool) {
+	output, err := stdout.Stat()
+	if err != nil || !output.Mode().IsRegular() {
+		return "", false
+	}
+	var newest time.Time
+	entries, _ := os.ReadDir(".") // the check is optional
 	for _, entry := range entries {
-		name := entry.Name()
-		if !comparisonRest().MatchString(name) {
+		if !comparisonRest().MatchString(entry.Name()) {
 			continue
 		}
-		file, err := os.Stat(name)
+		file, err := os.Stat(entry.Name())
 		if err != nil {
 			continue
 		}
-		isOutput := os.SameFile(file, output)
-		hasEquals := strings.HasPrefix(name, "=")
-		superseded := hasEquals && file.Size() == 0 // by a later redirection
-		problem := fmt.Sprintf("your shell treated > as a redirection and created the file %q", name)
-		if lacksValue && (isOutput || superseded) {
-			return problem + ", so the comparison is ignored; use quotes: --select " + textfmt.ShellWord(selector+">"+name)
+		if os.SameFile(file, output) {
+			return entry.Name(), true
 		}
-		if isOutput && hasEquals {
-			return problem + "; put the argument that contains >= in quotes"
+		superseded := strings.HasPrefix(entry.Name(), "=") && file.Size() == 0
+		if superseded && file.ModTime().After(newest) {
+			name, newest = entry.Name(), file.ModTime()
 		}
 	}
-	return ""
+	return name, false
 }

@@ -237,8 +237,10 @@ func (v *runCmd) Run(a *app) error {
 	if err := v.checkSetup(); err != nil {
 		return err
 	}
+	if err := a.checkRedirect(); err != nil {
+		return err
+	}
 	v.warnOfSbatch(a)
-	v.warnOfSelector(a)
 	a.interactive = v.Interactive && !v.Detach && !v.NoStdin && v.each == nil && v.service == nil && term.Interactive()
 	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
 	if err != nil {
