@@ -88,12 +88,17 @@ func TestAgentIsWarnedOfLinesForSlurm(t *testing.T) {
 	}
 }
 
-func TestAgentIsWarnedOfASizeWithoutAUnit(t *testing.T) {
+func TestAgentCannotSelectASizeWithoutAUnit(t *testing.T) {
 	t.Parallel()
 	tools, _ := agentTools(t)
 	place, want := mcp.PlaceArgs{Select: "vram>=40"}, "as in vram>=40G"
-	use(t, tools, tools.Run, mcp.RunArgs{PlaceArgs: place, Command: "after:0", MaxRuntime: "1h"}, want)
-	use(t, tools, tools.Hold, mcp.HoldArgs{PlaceArgs: place, TTL: "1h", Reason: "test", Keep: true}, want)
+	_, runErr := mcp.Call(t.Context(), tools, tools.Run, mcp.RunArgs{PlaceArgs: place, Command: "after:0", MaxRuntime: "1h"}, func(string) {})
+	_, holdErr := mcp.Call(t.Context(), tools, tools.Hold, mcp.HoldArgs{PlaceArgs: place, TTL: "1h", Reason: "test", Keep: true}, func(string) {})
+	for _, err := range []error{runErr, holdErr} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
 }
 
 func TestAgentWaitsUntilADeadline(t *testing.T) {

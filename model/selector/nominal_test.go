@@ -49,7 +49,7 @@ func TestOtherSizesAreComparedExactly(t *testing.T) {
 }
 
 func TestUnitMistakesAreReportedForStrictComparisons(t *testing.T) {
-	if mustParse(t, "link>100Gbps").CheckUnits() == nil || mustParse(t, `cuda<"12"`).CheckUnits() == nil || mustParse(t, "vram>40").Warning() == "" {
+	if mustParse(t, "link>100Gbps").CheckUnits() == nil || mustParse(t, `cuda<"12"`).CheckUnits() == nil || mustParse(t, "vram>40").CheckBytes() == nil {
 		t.Error("a mistake is not reported")
 	}
 }

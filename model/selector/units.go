@@ -189,10 +189,10 @@ func (s Selector) after(t Term) (next *Term) {
 	return next
 }
 
-// Warning returns a warning about a term such as vram>=40, which means 40 bytes although the user
-// probably meant 40G. It returns "" if there is no such term. This is not an error, because vram>=1
-// is a way to select every GPU, and a label set by an operator can also lack a unit.
-func (s Selector) Warning() string {
+// CheckBytes returns an error for a term such as vram>=40, which means 40 bytes although the user
+// probably meant 40G. It accepts vram>=1, which is a way to select every GPU. Only clients call it,
+// because a label that an operator has set can also lack a unit.
+func (s Selector) CheckBytes() error {
 	for _, t := range s.terms {
 		if !t.op.isOrdering() || !strings.Contains(t.key, "vram") || t.rules != sizeRules {
 			continue
@@ -208,7 +208,7 @@ func (s Selector) Warning() string {
 		if v.number.Cmp(big.NewRat(1000, 1)) >= 0 { // nvidia-smi prints MiB
 			unit = "M"
 		}
-		return fmt.Sprintf("%q means %s bytes; add a unit, as in %s%s", t.text, v.text, t.text, unit)
+		return fmt.Errorf("%q means %s bytes; add a unit, as in %s%s", t.text, v.text, t.text, unit)
 	}
-	return ""
+	return nil
 }

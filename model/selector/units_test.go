@@ -46,8 +46,8 @@ func TestTypoInANumberIsRefusedWithItsCause(t *testing.T) {
 		"vram>=40G,5G": "", "5G,vram>=1": "", "vram>=1,ecc,5G": "", "rack=1,5G": "", "vram in (1,2),5G": "", `screen=27"`: "", "kernel>=6.1+": "",
 	} {
 		s := mustParse(t, text)
-		if err := s.CheckUnits(); (err == nil) != (cause == "") || (err != nil && (!strings.Contains(err.Error(), cause) || s.Warning() != "")) {
-			t.Errorf("%q: %v, warning %q; want %q", text, err, s.Warning(), cause)
+		if err := s.CheckUnits(); (err == nil) != (cause == "") || (err != nil && (!strings.Contains(err.Error(), cause) || s.CheckBytes() != nil)) {
+			t.Errorf("%q: %v, bytes: %v; want %q", text, err, s.CheckBytes(), cause)
 		}
 		if err := s.Legacy().CheckUnits(); err != nil {
 			t.Errorf("%q, legacy: %v", text, err)
@@ -90,14 +90,14 @@ func TestSpellingOfASizeNeverChangesAMatch(t *testing.T) {
 	}
 }
 
-func TestMemoryOfAFewBytesCausesAWarning(t *testing.T) {
+func TestMemoryOfAFewBytesIsAnError(t *testing.T) {
 	for text, want := range map[string]string{
 		"rack=7, vram >= 40": "vram>=40G", "vram_free>=40960": "vram_free>=40960M", "vram<=24": "vram<=24G",
-		"vram>=40G": "", "vram>=1": "", "vram>=40000000000": "", "cpus>=40": "", "vram": "", "vram>=big": "",
+		"vram>=40G": "", "vram>=1": "", "vram>=40B": "", "vram>=40000000000": "", "cpus>=40": "", "vram": "", "vram>=big": "",
 	} {
 		s, err := Parse(text)
-		if got := s.Warning(); err != nil || !strings.HasSuffix(got, want) || (want == "" && got != "") {
-			t.Errorf("%q: %q, error %v, want %q", text, got, err, want)
+		if got := s.CheckBytes(); err != nil || (got == nil) != (want == "") || (got != nil && !strings.HasSuffix(got.Error(), want)) {
+			t.Errorf("%q: %v, error %v, want %q", text, got, err, want)
 		}
 	}
 }

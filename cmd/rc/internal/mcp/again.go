@@ -145,7 +145,7 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 	}
 	a, err := t.follow(ctx, o, wait, progress)
 	if err == nil {
-		a.Message += PlaceArgs{Select: in.Select}.warning() + batchWarning(RunArgs{Command: in.Command, Sync: in.Sync})
+		a.Message += batchWarning(RunArgs{Command: in.Command, Sync: in.Sync})
 	}
 	if err == nil && o.fetches {
 		t.addFetch(ctx, a, progress)

@@ -261,7 +261,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	}
 	a, err := t.follow(ctx, o, wait, progress)
 	if err == nil {
-		a.Message += PlaceArgs{Select: p.Select}.warning() + batchWarning(in) + warnings + p.lines()
+		a.Message += batchWarning(in) + warnings + p.lines()
 	}
 	if err == nil && o.fetches {
 		t.addFetch(ctx, a, progress)
@@ -377,11 +377,7 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 	if err != nil {
 		return nil, err
 	}
-	a, err := t.follow(ctx, o, wait, progress)
-	if err == nil {
-		a.Message += in.warning()
-	}
-	return a, err
+	return t.follow(ctx, o, wait, progress)
 }
 
 // timeArg returns the value of an argument, 0 if it is missing.

@@ -15,7 +15,6 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
-	"rcd/model/selector"
 	"rcd/wire"
 )
 
@@ -237,15 +236,6 @@ func (p PlaceArgs) placement() job.Placement {
 	return job.Placement{Device: p.Device, Select: p.Select, GPUs: p.GPUs, NoGPU: p.NoGPU}
 }
 
-// warning returns a line for the message if the selector is probably not what the caller means, else "".
-func (p PlaceArgs) warning() string {
-	parsed, err := selector.Parse(p.Select)
-	if err != nil || parsed.Warning() == "" {
-		return ""
-	}
-	return "\nWarning: " + human.Clean(parsed.Warning())
-}
-
 type previewArgs struct {
 	PlaceArgs
 	MaxRuntime string `json:"max_runtime,omitempty" jsonschema:"Time limit of the job, such as 30m or 8h."`
@@ -295,7 +285,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		}
 	}
 	out.WriteString("Nothing was submitted. " + textfmt.Steps("Run a job: "+next("run", `"command":"…"`), "Reserve a GPU: "+next("hold", `"reason":"…","ttl":"1h"`)) + "\n")
-	return &Answer{Message: out.String() + strings.TrimPrefix(PlaceArgs{Select: p.Select}.warning()+n.warningLines()+p.warnings, "\n")}, nil
+	return &Answer{Message: out.String() + strings.TrimPrefix(n.warningLines()+p.warnings, "\n")}, nil
 }
 
 // previewDevice prints the details of a device, and when it is free.
