@@ -206,6 +206,9 @@ func (s *server) removeMember(ctx context.Context, c *call) (any, error) {
 	if removal.Member && !removal.After.Kept() {
 		return nil, wouldStop(c.target, removal.Before, removal.After)
 	}
+	if removal.UncopiedLogs > 0 {
+		return nil, wouldLoseLogs(c.target, removal.UncopiedLogs)
+	}
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil {
 		return nil, err

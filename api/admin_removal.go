@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -57,6 +58,9 @@ func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identi
 	case !after.Kept():
 		return wouldStop(id, before, after)
 	}
+	if n := wire.UncopiedLogs(peers, id); n > 0 {
+		return wouldLoseLogs(id, n)
+	}
 	out := wire.RemovalPreview{Controller: id, Quorum: after, Warnings: removalWarnings(peers, id)}
 	out.Warnings = append(out.Warnings, s.backend.BundleWarnings(r.Context(), id)...)
 	return s.send(w, reply{status: http.StatusOK, body: out, leader: s.backend.Leader().ID})
@@ -93,4 +97,12 @@ func wouldStop(id string, before, after wire.Quorum) error {
 	return refuse(wire.CodeQuorumLost,
 		"without %s the cluster would stop: %d of %d voters would be reachable, and %d are needed (now %d of %d, and %d are needed); first start the missing controllers, or add another one",
 		id, after.Reachable, after.Voters, after.Needed, before.Reachable, before.Voters, before.Needed)
+}
+
+// wouldLoseLogs returns the error for removing controller id while n job logs remain to be copied
+// from it.
+func wouldLoseLogs(id string, n int) error {
+	return refuse(wire.CodeLogsNotCopied,
+		"the other controllers have yet to copy %s from %s; try again when they have finished (see rc raft status --node ID), or stop %[2]s first to give up these logs",
+		textfmt.Count(n, "job log"), id)
 }

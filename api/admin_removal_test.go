@@ -48,3 +48,22 @@ func TestRemovalPreviewFailsWhenTheRemovalWould(t *testing.T) {
 		wantError(t, resp, raw, 409, wire.CodeQuorumLost)
 	})
 }
+
+func TestAControllerIsNotRemovedWhileOthersCopyItsLogs(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		for _, p := range peersIn("a b c") {
+			p.CompleteLogs, p.CopyingLogs = 5, true
+			c.nodes[p.ID].peer = &p
+		}
+		c.nodes["c3"].peer.CompleteLogs = 7
+		n := c.nodes["c2"]
+		_, raw := n.do("GET", "/v1/raft/peers", adminToken, "")
+		if p := decode[wire.RaftPeers](t, raw).Peers[0]; p.CompleteLogs != 5 || !p.CopyingLogs {
+			t.Errorf("%+v", p)
+		}
+		resp, raw := n.do("GET", "/v1/members/c3/removal", adminToken, "")
+		wantError(t, resp, raw, 409, wire.CodeLogsNotCopied)
+		resp, raw = n.do("DELETE", "/v1/members/c3", adminToken, "")
+		wantError(t, resp, raw, 409, wire.CodeLogsNotCopied)
+	})
+}

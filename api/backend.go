@@ -242,6 +242,8 @@ type MemberRemoval struct {
 	// Member is whether the controller was a member. Otherwise nothing was changed.
 	Member        bool
 	Before, After wire.Quorum // unless After.Kept(), nothing was changed
+	// UncopiedLogs is the result of wire.UncopiedLogs. Unless it is 0, nothing was changed.
+	UncopiedLogs int
 	// Warning describes what the removal means for the files of jobs, in lines; "": nothing.
 	Warning string
 }

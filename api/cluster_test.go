@@ -486,8 +486,8 @@ func (n *node) Metrics(ready bool) http.Handler {
 	})
 }
 
-func (n *node) RemoveMember(_ context.Context, id string) (MemberRemoval, error) {
-	return MemberRemoval{Member: id != "c9", Before: wire.Quorum{Voters: 3, Reachable: n.reachable, Needed: 2},
+func (n *node) RemoveMember(ctx context.Context, id string) (MemberRemoval, error) {
+	return MemberRemoval{Member: id != "c9", UncopiedLogs: wire.UncopiedLogs(n.RaftPeers(ctx), id), Before: wire.Quorum{Voters: 3, Reachable: n.reachable, Needed: 2},
 		After: wire.Quorum{Voters: 2, Reachable: n.reachable - 1, Needed: 2}, Warning: "only it has the files of j-1"}, nil
 }
 

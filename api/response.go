@@ -267,6 +267,7 @@ var statuses = map[command.Code]int{
 	wire.CodeJobEnded:        http.StatusConflict,
 	wire.CodeNotPlaced:       http.StatusConflict,
 	wire.CodeQuorumLost:      http.StatusConflict,
+	wire.CodeLogsNotCopied:   http.StatusConflict,
 	wire.CodeMemberSilent:    http.StatusConflict,
 	wire.CodeSnapshotFailed:  http.StatusConflict,
 	wire.CodeCannotLead:      http.StatusConflict,

@@ -351,8 +351,8 @@ func (s *server) fleetRoutes() []route {
 			query:   staleParams, response: wire.Members{},
 		}, {
 			pattern: "DELETE /v1/members/{id}", role: model.RoleAdmin, write: s.removeMember,
-			summary:  "Remove a controller from the cluster, unless the cluster would lose quorum.",
-			response: wire.MemberRemoved{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost},
+			summary:  "Remove a controller from the cluster, unless the cluster would lose quorum or job logs.",
+			response: wire.MemberRemoved{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost, wire.CodeLogsNotCopied},
 		}, {
 			pattern: "POST /v1/members/{id}/lead", role: model.RoleAdmin, write: s.lead, unlogged: true,
 			summary:  "Transfer leadership to a controller. Repeated requests have no further effect.",
@@ -407,7 +407,7 @@ func (s *server) edgeRoutes() []route {
 		}, {
 			pattern: "GET /v1/members/{id}/removal", role: model.RoleAdmin, read: admitted(peerRequestBytes, s.previewRemoval), local: true, class: quick,
 			summary:  "Show what the removal of a controller would mean for racks, redundancy and the files of jobs. It changes nothing.",
-			response: wire.RemovalPreview{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted},
+			response: wire.RemovalPreview{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost, wire.CodeLogsNotCopied, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
 			pattern: "GET /v1/raft/log", role: model.RoleViewer, read: inSlot(s.raftLog), local: true,
 			summary: "Show this controller's Raft log entries and what they changed, without secrets. With a filter, each response searches a part of the log. gaps lists the missing entries.",

@@ -194,7 +194,8 @@ func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberR
 	peers := c.RaftPeers(ctx)
 	r.Member = slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.ID == id })
 	r.Before, r.After = wire.QuorumOf(peers, ""), wire.QuorumOf(peers, id)
-	if !r.Member || !r.After.Kept() {
+	r.UncopiedLogs = wire.UncopiedLogs(peers, id)
+	if !r.Member || !r.After.Kept() || r.UncopiedLogs > 0 {
 		return r, nil
 	}
 	if id == c.config.NodeID {

@@ -168,12 +168,14 @@ func (c *Controller) reportTo(ctx context.Context, leader string, contacts []ses
 // Peer implements api.Internal.
 func (c *Controller) Peer() wire.RaftPeer {
 	stats := c.node.Stats()
+	completeLogs, copyingLogs := c.copier.Progress()
 	return wire.RaftPeer{
 		Halted: c.Halted(), ID: c.config.NodeID, Leader: c.Leader().Self, HTTP: cmp.Or(c.config.HTTP, c.config.PlainHTTP, c.config.Listen),
 		Build: c.config.Version, Reachable: true, LastLog: stats.LastIndex, Applied: c.machine.Index(), Term: stats.Term,
 		Rack: c.node.Rack(), TieBreaker: c.node.TieBreaker(), HeldLevel: c.heldLevel(), Alarms: c.allAlarms(),
 		Replay: c.replay(), Overload: c.overload(), Elections: c.elections.recentTimeouts(), RaftMultiplier: cmp.Or(c.config.RaftMultiplier, 1),
 		FailedElections: c.node.Elections().Failed, LogWriteMS: c.node.Health().LogWrite.Milliseconds(),
+		CompleteLogs: completeLogs, CopyingLogs: copyingLogs,
 	}
 }
 

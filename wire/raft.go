@@ -146,6 +146,10 @@ type RaftPeer struct {
 	LogWriteMS int64 `json:"log_write_ms,omitempty"`
 	// RaftMultiplier is its --raft-multiplier.
 	RaftMultiplier float64 `json:"raft_multiplier,omitempty"`
+	// CompleteLogs is how many complete job logs it stores. CopyingLogs is set while it has yet to
+	// copy logs of finished jobs.
+	CompleteLogs int  `json:"complete_logs,omitempty"`
+	CopyingLogs  bool `json:"copying_logs,omitempty"`
 }
 
 // DiskFailed reports whether the member cannot use its disk.

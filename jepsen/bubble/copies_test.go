@@ -465,6 +465,28 @@ func TestANewControllerCopiesOutputAfterTheLog(t *testing.T) {
 	})
 }
 
+func TestTheLastOldControllerIsRemovedOnlyAfterItsLogsAreCopied(t *testing.T) {
+	inFleetFrom(t, 1, nil, func(t *testing.T, f *fleet) {
+		const jobs = 130 // more than a controller copies in a second
+		for range jobs {
+			job := f.run("box:gpu0")
+			f.box.Print(job, "old\n")
+			f.box.Exit(job, 0)
+		}
+		f.copied(1, jobs)
+		f.joinController("c2")
+		f.joinController("c3")
+		polling.True(f.t, "a second voter, which starts to copy", func() bool { return f.voters(f.nodes[0]) != "c1" })
+		_, err := f.rc.RemoveMember(t.Context(), "c1")
+		f.wantRefusal("the removal of the only controller with all logs", err, wire.CodeLogsNotCopied)
+		if voters := f.voters(f.nodes[0]); !strings.Contains(voters, "c1") {
+			t.Fatalf("after the refusal, the voters are %s", voters)
+		}
+		f.copied(3, jobs)
+		f.remove("c1")
+	})
+}
+
 func TestANewControllerCopiesOldOutputAtALimitedRate(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		const jobs, perSecond = 130, 100

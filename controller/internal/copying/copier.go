@@ -160,6 +160,16 @@ func (k *Copier) Store() *copies.Store { return k.store.Load() }
 // Pending returns the number of ended jobs whose copies waited or were in progress at the last check.
 func (k *Copier) Pending() int { return int(k.pending.Load()) }
 
+// Progress returns the number of complete copies, and whether logs of ended jobs may remain to be
+// copied. That includes the time before the store is open.
+func (k *Copier) Progress() (complete int, copying bool) {
+	store := k.store.Load()
+	if store == nil {
+		return 0, *k.limit.Load() != copies.Limit{}
+	}
+	return store.Usage().Complete, k.Pending() > 0
+}
+
 // Applied is called for each entry by the goroutine of the state machine, and does not block.
 func (k *Copier) Applied(events []command.Event) {
 	if k.store.Load() == nil {
