@@ -169,6 +169,9 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	if f.Environment != nil {
 		f.Environment.enterContainer(&p, image)
 	}
+	if err := f.umaskInContainer(&p, image); err != nil {
+		return hostError{err}
+	}
 	if len(c.GPUs) > 0 {
 		avoidNUMACalls(p.Env, image)
 	}

@@ -41,6 +41,9 @@ func Main() int {
 	if len(os.Args) > 2 && os.Args[2] == samepath.Verb {
 		return samepath.Main()
 	}
+	if len(os.Args) > 4 && os.Args[2] == umaskVerb {
+		return execWithUmask(model.Umask(os.Args[3]), os.Args[4:])
+	}
 	// See launchJob, which would otherwise need a collection. The first one costs a fifth of this process's memory.
 	debug.SetGCPercent(-1)
 	unix.CloseOnExec(agentFD)

@@ -1,9 +1,16 @@
 package shim
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
 	"syscall"
 
+	"rcd/agent/container"
 	"rcd/agent/internal/peruser"
+	"rcd/model"
 )
 
 // ownUmask returns the bits of Spec.OwnUmask. It omits the owner's bits, without which rc's helper
@@ -28,4 +35,54 @@ func setUmask(spec Spec) (restore func()) {
 	}
 	syscall.Umask(mask)
 	return func() { syscall.Umask(agents) }
+}
+
+const (
+	// engineUmask is the umask with which Docker and Podman start a container.
+	engineUmask = 0o022
+	// umaskVerb is the argument of `rcd shim` for execWithUmask.
+	umaskVerb = "umask"
+)
+
+// umaskInContainer makes the shim the first program of a container that needs the submitter's umask.
+// Docker has no option for a umask, and an image may have no shell.
+func (s Spec) umaskInContainer(p *container.Program, image container.Image) (err error) {
+	mask, own := s.ownUmask()
+	if !own || mask == engineUmask {
+		return nil
+	}
+	if p.Setup == "" {
+		if p.Setup, err = os.Executable(); err != nil {
+			return err
+		}
+	}
+	if !p.NoEntrypoint {
+		p.Command = image.Command(p.Command)
+	}
+	p.Command = append([]string{container.SetupPath, "shim", umaskVerb, string(model.UmaskOf(mask))}, p.Command...)
+	p.NoEntrypoint = true
+	return nil
+}
+
+// execWithUmask replaces this process with a command. It finds and starts the program as the engine's
+// init process would, and returns the same exit codes if that fails.
+func execWithUmask(umask model.Umask, command []string) int {
+	if mask, ok := umask.Bits(); ok {
+		syscall.Umask(mask)
+	}
+	program, err := exec.LookPath(command[0])
+	if err == nil || errors.Is(err, exec.ErrDot) { // the image or the user has chosen the PATH
+		err = syscall.Exec(program, command, os.Environ())
+	}
+	if errors.Is(err, syscall.ENOEXEC) { // a script without a #! line
+		_ = syscall.Exec("/bin/sh", append([]string{"sh", program}, command[1:]...), os.Environ())
+	}
+	if inLookPath, ok := errors.AsType[*exec.Error](err); ok {
+		err = inLookPath.Err
+	}
+	fmt.Fprintf(os.Stderr, "rc: cannot run %q in the container: %v\n", command[0], err)
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return notFound
+	}
+	return notExecutable
 }
