@@ -17,6 +17,7 @@ import (
 	"unicode"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
@@ -113,7 +114,9 @@ func (r *submission) translate(c *Call, s *sbatchSettings) error {
 	if slices.Contains(s.ignored, "--overcommit") { // or srun would refuse more tasks than the job has CPUs
 		r.Env = append(r.Env, []byte("SLURM_OVERCOMMIT=1"))
 	}
-	r.Umask = runner.ReadUmask()
+	if bits, known := config.Umask.Bits(); known {
+		r.Umask = &bits
+	}
 	r.User = cmp.Or(c.getenv("USER"), c.getenv("USERNAME"))
 	if u, err := user.Current(); err == nil {
 		r.User = u.Username[strings.LastIndexByte(u.Username, '\\')+1:] // without the domain of Windows

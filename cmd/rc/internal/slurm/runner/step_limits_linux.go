@@ -18,7 +18,8 @@ func passedLimits() map[string]int {
 
 // readLimits returns what the script has set.
 func readLimits() *stepLimits {
-	l := &stepLimits{Umask: *ReadUmask(), Soft: map[string]uint64{}}
+	l := &stepLimits{Umask: syscall.Umask(0o077), Soft: map[string]uint64{}}
+	syscall.Umask(l.Umask)
 	for letter, resource := range passedLimits() {
 		pid := 0
 		if resource == unix.RLIMIT_NOFILE { // Go has raised that of this process
