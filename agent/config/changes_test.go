@@ -12,6 +12,7 @@ import (
 // unreported are the fields that Changes omits, with the reason.
 var unreported = map[string]string{
 	"Config.ClusterID": "only the lock of the host uses it, at the start",
+	"Config.Installed": "the path does not change while the agent runs",
 	"Config.Notices":   "logged separately",
 	"Device.Name":      "identifies the device",
 }

@@ -44,6 +44,9 @@ const (
 	MaxDevices = 256
 )
 
+// InstalledFile is the configuration of the host's installed agent.
+const InstalledFile = "/etc/rc/agent.yaml"
+
 // DefaultDataDir is the default of data_dir.
 const DefaultDataDir = "/var/lib/rc-agent"
 
@@ -109,6 +112,8 @@ type Config struct {
 	// KeepDirectories is how long the directory of a finished job stays if the disk has room.
 	// 0: model.DefaultKeepResults for its results, and DefaultKeepDirectories for its other files.
 	KeepDirectories time.Duration `yaml:"keep_directories"`
+	// Installed is set if the configuration comes from InstalledFile.
+	Installed bool `yaml:"-"`
 	// Notices are problems that an operator should correct. The agent logs them and starts.
 	Notices []string `yaml:"-"`
 }
@@ -191,6 +196,7 @@ func Load(path string) (Config, error) {
 	if path, err = filepath.Abs(path); err == nil && errors.As(script.CheckAccess(path), &unsafe) {
 		config.Notices = append(config.Notices, "other users can control which commands the agent runs: "+unsafe.Error())
 	}
+	config.Installed = path == InstalledFile
 	if len(config.Controllers) == 0 {
 		return config, fmt.Errorf("%w: %s: %w", ErrInvalid, path, ErrNotJoined)
 	}

@@ -77,14 +77,20 @@ func TestAnAgentExpiresTheExistingAccountOfARevokedUserAndNoOther(t *testing.T) 
 	c.awaitAccounts("per-user")
 	c.colleague("ann").must(addKey)
 	c.MustRC("token", "revoke", "ann")
-	c.reconfigure(c.Agent, "run_as: per-user", "run_as: submitter") // the accounts outlive the setting
-	c.awaitAccounts("submitter")
+	// An agent that is not installed, like that of any other test, leaves the machine's accounts alone.
+	// An agent that stops first finishes the expiry that it has begun.
 	c.onHost(c.Agent, neverExpired("rc-ann"))
+	c.reconfigure(c.Agent, "run_as: per-user", "run_as: submitter")
+	c.awaitAccounts("submitter")
+	c.Agent.End(syscall.SIGTERM)
 	if got := c.directLogin("rc-ann"); got != "rc-ann" {
 		t.Fatalf("before the expiry, a direct login printed %q, want rc-ann", got)
 	}
 	const otherAccounts = "grep -hv ^rc-ann: /etc/passwd /etc/shadow | cksum"
 	before := c.onHost(c.Agent, otherAccounts)
+	// The installed agent expires the account, which has outlived run_as: per-user.
+	c.onHost(c.Agent, "install -D -m 600 "+c.Agent.config+" /etc/rc/agent.yaml")
+	c.Agent.argv = []string{bin.RCD, "agent"}
 	c.awaitExpiry("rc-ann")
 	c.wantExpired("rc-ann")
 	if c.onHost(c.Agent, otherAccounts) != before {
@@ -102,7 +108,16 @@ func TestNoJobRunsInAnAccountThatCannotBeExpired(t *testing.T) {
 	ann.fails("rc run -n -d box:gpu0 -- true", `expire the account "rc-ann"`)
 	c.onHost(c.Agent, "umount /etc/shadow; pwunconv")
 	ann.fails("rc run -n -d box:gpu0 -- true", "run: pwconv")
+	doctorSays := func(script, want string) {
+		t.Helper()
+		script += "; " + bin.RCD + " agent doctor --config " + c.Agent.config
+		if out := c.onHost(c.Agent, "unshare --mount sh -ec '"+script+"' 2>&1 || true"); !strings.Contains(out, want) {
+			t.Errorf("%s printed no %q in\n%s", script, want, out)
+		}
+	}
+	doctorSays("true", "no /etc/shadow")
 	c.onHost(c.Agent, "pwconv")
+	doctorSays("mount --bind /dev/null $(command -v usermod)", "no usermod")
 	ann.must("rc run -n -d box:gpu0 -- true")
 	if day := c.onHost(c.Agent, "grep ^rc-ann: /etc/shadow | cut -d: -f8"); day != "1" {
 		t.Errorf("the account expires on day %q, want 1", day)

@@ -210,10 +210,17 @@ func (a account) run(action, name string, args ...string) error {
 	return nil
 }
 
-// Check returns an error if the host lacks the program that creates accounts.
+// Check returns an error if the host lacks what Ensure needs to create and expire accounts.
 func Check() error {
-	_, err := findProgram("useradd")
-	return err
+	for _, name := range []string{"useradd", "usermod"} {
+		if _, err := findProgram(name); err != nil {
+			return err
+		}
+	}
+	if lacksShadow() {
+		return errors.New("this host has no /etc/shadow, in which the agent expires its accounts to prevent direct logins; run: pwconv")
+	}
+	return nil
 }
 
 func findProgram(name string) (string, error) {
@@ -222,7 +229,7 @@ func findProgram(name string) (string, error) {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("this host has no %s, with which the agent creates accounts; install the package passwd or shadow-utils", name)
+	return "", fmt.Errorf("this host has no %s, with which the agent manages accounts; install the package passwd or shadow-utils", name)
 }
 
 // ensureHome creates a home directory that only the user can enter, unless the user has one.

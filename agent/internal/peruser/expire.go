@@ -52,7 +52,7 @@ func (a account) expireOnce() error {
 	if err != nil || !pending {
 		return err
 	}
-	if _, err := os.Stat("/etc/shadow"); errors.Is(err, os.ErrNotExist) {
+	if lacksShadow() {
 		return fmt.Errorf("expire the account %q: the host has no /etc/shadow; ask its administrator to run: pwconv", a.name)
 	}
 	// Day 0 can mean "never". A single usermod would write the note first, and a crash could then
@@ -61,6 +61,12 @@ func (a account) expireOnce() error {
 		return err
 	}
 	return a.run("expire", "usermod", "--comment", e.comment+","+expiredNote, a.name)
+}
+
+// lacksShadow reports whether the host lacks the file that stores expiry dates.
+func lacksShadow() bool {
+	_, err := os.Stat("/etc/shadow")
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // passwdEntry is an account with its whole comment, which os/user does not provide.
