@@ -32,6 +32,7 @@ services:
       args:
         BASE: ${RC_AGENT_BASE:-ubuntu:24.04} # with the programs of your jobs
         RCD: rcd
+        OWNER: "0:0" # only root can give each user an account
     command: [agent]
     hostname: box
     environment:
@@ -39,7 +40,10 @@ services:
       RC_CA_PIN: ${RC_CA_PIN}
     volumes:
       - agent:/var/lib/rc-agent
+      - files:/var/lib/rc-agent-files
+      - homes:/home
       - ./agent.yaml:/etc/rc/agent.yaml:ro
+    cap_add: [SYS_PTRACE] # to find the processes of jobs, which belong to other accounts
     init: true # ends the processes that jobs leave behind
     restart: unless-stopped
 
@@ -48,3 +52,5 @@ volumes:
   c2:
   c3:
   agent:
+  files:
+  homes:

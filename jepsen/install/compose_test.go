@@ -40,7 +40,7 @@ func startCompose(t *testing.T) *composed {
 	t.Setenv("COMPOSE_PROJECT_NAME", c.name)
 	t.Setenv("RC_IMAGE", c.name)
 	t.Setenv("RC_AGENT_BASE", c.name+"-base")
-	programs(t, c.name+"-base", "sh", "sleep")
+	programs(t, c.name+"-base", "sh", "sleep", "cat", "id", "useradd", "usermod")
 	archive := unpacked(t)
 	c.dir = filepath.Join(archive, "deploy")
 	readme, err := os.ReadFile(filepath.Join(c.dir, "README.md"))
@@ -53,7 +53,7 @@ func startCompose(t *testing.T) *composed {
 	return c
 }
 
-// programs makes an image with programs of this machine and their libraries.
+// programs makes an image with programs of this machine, their libraries, and an empty user database.
 func programs(t *testing.T, image string, names ...string) {
 	t.Helper()
 	library := regexp.MustCompile(`/\S+`)
@@ -72,7 +72,9 @@ func programs(t *testing.T, image string, names ...string) {
 	for file := range files {
 		args += " " + strings.TrimPrefix(file, "/")
 	}
-	run(t, "", "sh", "-euc", args+" | docker import - "+image)
+	const users = `mkdir etc; echo root:x:0:0:root:/root:/bin/sh >etc/passwd; echo root:x:0: >etc/group
+		echo 'root:*:::::::' >etc/shadow; : >etc/login.defs; `
+	run(t, t.TempDir(), "sh", "-euc", users+args+` -C "$PWD" etc | docker import - `+image)
 }
 
 func (c *composed) stop() {
@@ -211,7 +213,7 @@ func TestComposeClusterSurvivesTheLossOfEachNetwork(t *testing.T) {
 		polling.NoError(t, "healthy cluster after the return of "+service, c.checkRecovered)
 	}
 
-	if _, err := c.exec("agent", "sh", "-c", ": > /var/lib/rc-agent/home/end"); err != nil {
+	if _, err := c.exec("agent", "sh", "-c", ": > /home/rc-ann/end"); err != nil {
 		t.Fatal(err)
 	}
 	n := <-lines
@@ -220,6 +222,50 @@ func TestComposeClusterSurvivesTheLossOfEachNetwork(t *testing.T) {
 		t.Errorf("the job has ended after %d lines: %v\n%s", n, err, messages.String())
 	}
 	t.Logf("received %d lines, each once and in order", n)
+}
+
+func TestComposeUsersHaveSeparateAccountsThatOutliveTheContainer(t *testing.T) {
+	c := startCompose(t)
+	c.ready()
+	tokens := map[string]string{}
+	for _, name := range []string{"ann", "bob"} {
+		var err error
+		if tokens[name], err = c.exec("c1", "rc", "token", "create", "--role", "client", "--name", name, "--secret"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	as := func(name, script string, options ...string) string {
+		t.Helper()
+		job := c.client(tokens[name], slices.Concat([]string{"run", "--no-stdin"}, options, []string{"--", "sh", "-c", script})...)
+		var messages strings.Builder
+		job.Stderr = &messages
+		out, err := job.Output()
+		if err != nil {
+			t.Fatalf("%s as %s: %v\n%s", script, name, err, &messages)
+		}
+		return string(out)
+	}
+	dir := strings.TrimSpace(as("ann", "echo result >result; pwd", "--sync", "/etc"))
+	look := "id; cat /home/rc-ann/note " + dir + "/result 2>/dev/null || echo denied"
+	anns := as("ann", "echo only-for-ann >note; "+look)
+	if !strings.HasSuffix(anns, "(rc-ann)\nonly-for-ann\nresult\n") {
+		t.Errorf("ann's job printed %q, want her own account and her files", anns)
+	}
+	bobs := as("bob", look)
+	if !strings.HasSuffix(bobs, "(rc-bob)\ndenied\n") {
+		t.Errorf("bob's job printed %q, want his own account and no access to her files", bobs)
+	}
+
+	if _, err := c.tryCompose("up", "-d", "--force-recreate", "--no-deps", "agent"); err != nil {
+		t.Fatal(err)
+	}
+	// Bob comes first, so that IDs in the order of creation would give him Ann's files.
+	if got := as("bob", look); got != bobs {
+		t.Errorf("in the new container, bob's job printed %q, want %q", got, bobs)
+	}
+	if got := as("ann", look); got != anns {
+		t.Errorf("in the new container, ann's job printed %q, want %q", got, anns)
+	}
 }
 
 // The jobs in the container of an agent end with it. This must not need an operator.
