@@ -440,7 +440,7 @@ func (s *supervisor) client() Spec {
 	spec := s.order.Spec
 	if spec.Container == nil {
 		if e := spec.Environment; e != nil {
-			spec.Command = e.Plan.Command(e.Program, spec.Command)
+			e.enter(&spec)
 		}
 		return spec
 	}

@@ -1,6 +1,8 @@
 package shim
 
 import (
+	"maps"
+
 	"rcd/agent/container"
 	"rcd/internal/setupenv"
 )
@@ -12,6 +14,13 @@ type Setup struct {
 	Program string        `cbor:"2,keyasint"` // rcd, or the shim alone
 }
 
+// enter makes the set-up the first program of a job that runs on the host.
+func (s *Setup) enter(spec *Spec) {
+	env := map[string]string{}
+	maps.Copy(env, spec.Env)
+	spec.Command, spec.Env = s.Plan.Command(s.Program, spec.Command, env), env
+}
+
 // enterContainer makes the set-up the first program of a container, before the entrypoint of its image.
 func (s *Setup) enterContainer(p *container.Program, image container.Image) {
 	if !p.NoEntrypoint {
@@ -19,5 +28,5 @@ func (s *Setup) enterContainer(p *container.Program, image container.Image) {
 	}
 	plan := s.Plan
 	plan.Image, plan.Fallback = image.ID, "" // see mountRC
-	p.Command, p.NoEntrypoint, p.Setup = plan.Command(container.SetupPath, p.Command), true, s.Program
+	p.Command, p.NoEntrypoint, p.Setup = plan.Command(container.SetupPath, p.Command, p.Env), true, s.Program
 }

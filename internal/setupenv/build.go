@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -156,7 +157,8 @@ func (w *builder) populate(env string) error {
 	outcome, err := w.installLocal(env)
 	if err == nil && HasCommands(w.Text) {
 		w.warnOfUV()
-		err = w.run("/bin/sh", "-ec", w.Text, "setup")
+		script := exec.Command("/bin/sh", "-ec", `eval "unset `+scriptEnv+`; $`+scriptEnv+`"`, "setup")
+		err = w.runCommand(script, scriptEnv+"="+w.Text)
 		if err != nil && outcome.started {
 			w.suspect = &outcome
 		}
@@ -169,7 +171,11 @@ func (w *builder) populate(env string) error {
 
 // run runs a command of the set-up. It gets no input, which belongs to the program.
 func (w *builder) run(program string, args ...string) error {
-	cmd := exec.Command(program, args...)
+	return w.runCommand(exec.Command(program, args...))
+}
+
+// runCommand is run with further environment variables.
+func (w *builder) runCommand(cmd *exec.Cmd, env ...string) error {
 	cmd.Dir, cmd.WaitDelay = filepath.Join(w.dir, projectDir), backgroundWait
 	cmd.Stdout, cmd.Stderr = w.output, w.output
 	// Unlike pip, uv leaves that to the first import, which each job would repeat.
@@ -179,7 +185,7 @@ func (w *builder) run(program string, args ...string) error {
 	if w.record.UV || w.Project != "" {
 		defaults = append(defaults, w.indexVariables(true)...)
 	}
-	cmd.Env = append(defaults, cmd.Environ()...)
+	cmd.Env = slices.Concat(defaults, cmd.Environ(), env)
 	for name, value := range activation(filepath.Join(w.dir, envDir), w.dir) {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}

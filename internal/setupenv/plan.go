@@ -2,14 +2,22 @@ package setupenv
 
 import (
 	"encoding/json"
+	"os"
 	"strings"
 )
 
 // Verb is the argument of the shim's program that makes it call Main with the following ones.
 const Verb = "setup"
 
-// Plan is what the host passes to Main. Other users of the host can read it, so it has no value of
-// a variable.
+// A setup script may contain a password, and every user of a host can read the arguments of a
+// process. The plan and the script therefore travel in these environment variables, which their
+// readers remove.
+const (
+	planEnv   = "RC_SETUP_PLAN"
+	scriptEnv = "RC_SETUP_SCRIPT"
+)
+
+// Plan is what the host passes to Main.
 type Plan struct {
 	Store string `json:"store" cbor:"1,keyasint"` // the directory of the owner's environments
 	Files string `json:"files" cbor:"2,keyasint"` // the directory of the job
@@ -57,9 +65,19 @@ func (p Plan) startDir() string {
 	return ""
 }
 
-// Command returns the command line that runs another one in the environment. program is rcd, or
-// the shim alone.
-func (p Plan) Command(program string, command []string) []string {
+// Command returns the command line that runs another one in the environment, and adds the plan to
+// env, the variables of that process. program is rcd, or the shim alone.
+func (p Plan) Command(program string, command []string, env map[string]string) []string {
 	text, _ := json.Marshal(p) // it has only texts and numbers
-	return append([]string{program, "shim", Verb, string(text)}, command...)
+	env[planEnv] = string(text)
+	return append([]string{program, "shim", Verb, "$" + planEnv}, command...)
+}
+
+// takePlan reads the plan from Main's first argument, or from the variable that the argument names.
+func (j *job) takePlan(argument string) error {
+	if name, isVariable := strings.CutPrefix(argument, "$"); isVariable {
+		argument = os.Getenv(name)
+		_ = os.Unsetenv(name) // cannot fail
+	}
+	return json.Unmarshal([]byte(argument), &j.Plan)
 }

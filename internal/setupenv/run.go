@@ -2,7 +2,6 @@ package setupenv
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -47,7 +46,7 @@ func (f *failure) Error() string { return f.Text }
 // with the exit code.
 func Main(args []string) int {
 	j := &job{stderr: os.Stderr}
-	if len(args) < 2 || json.Unmarshal([]byte(args[0]), &j.Plan) != nil {
+	if len(args) < 2 || j.takePlan(args[0]) != nil {
 		j.say("setup must be started by rcd agent")
 		return exitNotStarted
 	}

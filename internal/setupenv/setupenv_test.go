@@ -97,7 +97,11 @@ func (h *host) command(p Plan, files submitted, script string, env ...string) *e
 	}
 	self, err := os.Executable()
 	must(h.t, err)
-	words := p.Command(self, []string{"sh", "-c", script})
+	variables := map[string]string{}
+	words := p.Command(self, []string{"sh", "-c", script}, variables)
+	for name, value := range variables {
+		env = append(env, name+"="+value)
+	}
 	cmd := exec.CommandContext(h.t.Context(), words[0], words[1:]...)
 	cmd.Dir, cmd.Env = p.Files, append([]string{"PATH=" + h.dir + "/bin", jobIDEnv + "=" + id, submitEnv + "=" + id}, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -130,11 +134,13 @@ func TestABuildLeavesTheModesOfLinkedFilesAndTheLastLineOfAFailure(t *testing.T)
 	}
 }
 
-func TestABuildDoesNotPrintItsScript(t *testing.T) {
-	for _, script := range []string{": hunter2", ": hunter2; exit 3"} {
-		out, _ := newHost(t).command(Plan{Text: script}, nil, ":").CombinedOutput() // the second build fails
-		if !strings.Contains(string(out), "building the environment") || strings.Contains(string(out), "hunter2") {
-			t.Errorf("want a build without the text of %q, got:\n%s", script, out)
+func TestAScriptIsInNoLogArgumentOrInheritedVariable(t *testing.T) {
+	// These print the arguments of the shell and of the process that builds, and the variables.
+	const show = "cat /proc/$$/cmdline /proc/$PPID/cmdline; export"
+	for _, script := range []string{": hunter2; " + show, ": hunter2; " + show + "; exit 3"} {
+		out, _ := newHost(t).command(Plan{Text: script}, nil, "export").CombinedOutput() // the second build fails
+		if !strings.Contains(string(out), "\x00shim\x00") || strings.Contains(string(out), "hunter2") {
+			t.Errorf("want the arguments of the build without the text of %q, got:\n%q", script, out)
 		}
 	}
 }
