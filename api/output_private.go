@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,19 +15,19 @@ import (
 	"rcd/wire"
 )
 
-// private reports whether only a job's owner may read its logs. That is the case for:
+// ownerOnly reports whether only a job's owner may read its logs. That is the case for:
 //   - terminals, pipes and file transfers, which carry typed secrets and file contents;
 //   - commands run inside another job or an interactive GPU reservation (job.Hold), because they run
 //     with the owner's access, and the cluster cannot tell rc exec from rc run --in;
 //   - services, whose logs can contain their callers' requests.
-func private(job *model.Job) bool {
+func ownerOnly(job *model.Job) bool {
 	return job.Stdio.Attached() || job.Typed || job.Kind == model.KindCopy || job.Hold != 0 || job.Serves != nil
 }
 
 // mayRead reports whether the caller may read the logs of another user's job.
 func (v *view) mayRead(who Identity, job *model.Job) bool {
 	switch {
-	case private(job):
+	case ownerOnly(job):
 		return false
 	case !v.Settings().PrivateOutput:
 		return true
@@ -59,7 +60,7 @@ func (v *view) checkStream(who Identity, job *model.Job, submitter string, write
 	case job.Account() == "":
 		next = "if that is you, use the token that submitted it"
 	}
-	if !writes && !private(job) {
+	if !writes && !ownerOnly(job) {
 		allowed, next = sharingAdvice(who, job, next)
 	}
 	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only %s can %s; %s", job.ID(), job.Submitter, allowed, action, next)
@@ -69,19 +70,27 @@ func (v *view) checkStream(who Identity, job *model.Job, submitter string, write
 // that would admit the caller. A group works only if both users have personal tokens.
 func sharingAdvice(who Identity, job *model.Job, next string) (allowed, advice string) {
 	if !hasPersonalToken(who) || job.Account() == "" {
-		return "its owner", next + ", or an administrator can open all logs to everyone: rc settings private_output 0"
+		return "its owner", next + ", or an administrator can open all logs, with any credentials in them, to everyone: rc settings private_output 0"
 	}
 	users := []string{job.Account(), who.Name}
 	slices.Sort(users)
-	// A name that is specific to the pair keeps a pasted command from joining unrelated users.
-	group := "logs-" + notInGroupName.ReplaceAllString(strings.Join(users, "-"), "_")
 	return "its owner and those who share a group with them", fmt.Sprintf(
-		"%s, or an administrator can let you read each other's logs: rc group set %.64s --members %s",
-		next, group, textfmt.ShellWord(strings.Join(users, ",")))
+		"%s, or an administrator can let you read each other's logs: rc group set %s --members %s",
+		next, groupNameFor(users), textfmt.ShellWord(strings.Join(users, ",")))
 }
 
-// notInGroupName matches the characters of a user name that a group name cannot contain.
-var notInGroupName = regexp.MustCompile(`[^\w.-]`)
+// groupNameFor returns a valid group name that is specific to these users, so that a pasted command
+// changes no group of other users.
+func groupNameFor(users []string) string {
+	all := strings.Join(users, " ")
+	if plainNames.MatchString(all) {
+		return "logs-" + strings.Join(users, "-")
+	}
+	return fmt.Sprintf("logs-%08x", crc32.ChecksumIEEE([]byte(all)))
+}
+
+// plainNames matches two user names that fit into a group name, and contain no hyphen.
+var plainNames = regexp.MustCompile(`^[\w.]{1,29} [\w.]{1,29}$`)
 
 // whileAllowed is a stream of another user's logs. It fails once the reader loses access, because
 // the owner typed into the job's terminal, or because a group or private_output changed.

@@ -96,7 +96,7 @@ func TestARefusalToShowLogsAdvisesWhatWouldAdmitTheReader(t *testing.T) {
 		c.setPrivateOutput(1)
 		for _, want := range []struct{ token, job, command string }{
 			{"rc_cat", "j-1", "rc group set logs-ann-cat --members ann,cat"},
-			{"rc_dee", "j-1", "rc group set logs-ann-dee_lab --members ann,dee@lab"},
+			{"rc_dee", "j-1", "rc group set logs-2bb5ca7e --members ann,dee@lab"},
 			{"rc_wall", "j-1", setting},
 			{adminToken, "j-1", setting},
 			{"rc_cat", "j-2", setting},
