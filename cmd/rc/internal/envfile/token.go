@@ -14,6 +14,8 @@ const (
 	minTokenBytes = 16
 	// minRandomBytes is lower, because parts of a short key or a UUID can be readable by chance.
 	minRandomBytes = 12
+	// minRandomPart exceeds the abbreviations in the names of models and layers, such as "w4a16".
+	minRandomPart = 8
 )
 
 // readablePart matches a word, several words in camel case, a number or a timestamp. A word can
@@ -26,27 +28,36 @@ var readablePart = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:(?:` + words + `)(?:\d{1,4}[A-Za-z]?)?|` + number + `)$`)
 })
 
+// unpronounceable matches more consecutive consonants than words have.
+var unpronounceable = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)[b-df-hj-np-tv-xz]{7}`) })
+
 // pathStart matches the first directory of a path. A slash alone proves nothing, because base64
 // contains slashes.
 var pathStart = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(?:~\w*|\.[a-z.]*|[A-Za-z]:|(?:s3|gs):|/[a-z]|\d{4}|(?:/[A-Za-z]|[a-z])[a-z]{2}[a-z0-9_.-]*)[/\\]`)
+	return regexp.MustCompile(`^(?:~\w*|\.[a-z.]*|[A-Za-z]:|(?:s3|gs|hf):|/[a-z]{1,3}\d?|\d{4}|(?:/[A-Za-z]|[a-z])[a-z]{2}[a-z0-9_.-]*)[/\\]`)
 })
+
+// pathEnd matches a file name with an extension, after a directory. Base64 contains no period.
+var pathEnd = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`/[^/]*\.[a-z][a-z0-9]{0,10}$`) })
 
 // IsToken reports whether an environment variable holds a token: its name is usual for a secret,
 // and its value is long and looks random. Words, numbers and paths are not tokens, because commands
 // and logs contain them for ordinary reasons.
 func IsToken(name, value string) bool {
 	value = strings.TrimSpace(value)
-	if !mask.IsSecretName(name) || len(value) < minTokenBytes || pathStart().MatchString(value) {
+	if !mask.IsSecretName(name) || len(value) < minTokenBytes {
 		return false
 	}
-	random := 0
+	if pathStart().MatchString(value) || pathEnd().MatchString(value) {
+		return false
+	}
+	random, longest := 0, 0
 	for part := range strings.FieldsFuncSeq(value, separatesWords) {
-		if !readablePart().MatchString(part) {
-			random += len(part)
+		if !readablePart().MatchString(part) || unpronounceable().MatchString(part) {
+			random, longest = random+len(part), max(longest, len(part))
 		}
 	}
-	return random >= minRandomBytes
+	return random >= minRandomBytes && longest >= minRandomPart
 }
 
 // separatesWords reports whether r can stand between the words of a name, or around those of a
