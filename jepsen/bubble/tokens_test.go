@@ -73,12 +73,19 @@ func TestRevocationEndsStreamsAndSessionsAfterFailover(t *testing.T) {
 			t.Error("a host has registered with the token of another")
 		}
 
+		if _, err := f.rc.SetSettings(t.Context(), map[string]any{"private_output": 0}); err != nil { // so that ann can follow the job
+			t.Fatal(err)
+		}
 		ended := make(chan error)
 		for _, n := range f.nodes {
 			c := f.client(n.ID, ann)
 			go func() { ended <- c.Logs(context.Background(), model.JobID(job), io.Discard, true) }()
 		}
-		time.Sleep(10 * time.Second)
+		select {
+		case err := <-ended:
+			t.Fatalf("a stream ended before the revocation: %v", err)
+		case <-time.After(10 * time.Second):
+		}
 		before := f.attached()
 		for _, name := range []string{"ann", "farm"} {
 			if err := f.rc.RevokeToken(context.Background(), name); err != nil {

@@ -178,6 +178,8 @@ func TestTwoUsersFindNothingOfEachOther(t *testing.T) {
 	bob.must("test ! -s copied")
 	bob.fails("rc cp j-1:synced stolen", "belongs to ann")
 	bob.fails("rc run -n -d box:cpu/0 -- sh -c 'kill -0 "+pid+"'", "not permitted")
+	bob.fails("rc logs j-1", "belongs to ann")
+	c.MustRC("group", "set", "logs-ann-bob", "--members", "ann,bob")
 	c.Eventually("the output of the job", func() error {
 		if out := bob.must("rc logs j-1"); !strings.Contains(out, strings.Repeat("*", len(secret))) {
 			return fmt.Errorf("it is %q", out)

@@ -29,6 +29,7 @@ func (d *desk) endsRestored(s *terminalRC, code string) {
 func TestTheKeyboardReachesAJobWhoseOutputIsStored(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
+	c.MustRC("settings", "private_output", "0") // bob may read the logs until the first key
 	d, bob := c.desk(t), c.colleague("bob")
 	d.write("run.sh", "/usr/bin/python3 train.py 0; true")
 	d.write("train.py", `import getpass, os, time

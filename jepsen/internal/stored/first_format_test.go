@@ -156,17 +156,19 @@ func TestMigrationCarriesOverEverything(t *testing.T) {
 				devices := read[[]wire.DeviceView](s, "/v1/devices")
 				return devices[0].Device.State == "ready" && devices[1].Device.State == "unhealthy"
 			})
+			s.token = clientToken // the logs are private
 			for path, old := range output {
 				if now := s.get(path); now != old {
 					t.Errorf("%s has %d bytes and had %d: %.80q", path, len(now), len(old), now)
 				}
 			}
+			s.token = adminToken
 			if again := s.submitFirst("box:gpu1", "echo early", "--priority", "5", "--request-id", "once"); again != early {
 				t.Errorf("the retry of %s has created %s", early, again)
 			}
 			s.admin("clear", "box:gpu1")
 			first, second := s.waitJob(early, "succeeded"), s.waitJob(late, "succeeded")
-			if text := s.admin("logs", early) + s.admin("logs", late); text != "early\nlate\n" || first.Lease != "l-7" || second.Lease != "l-8" {
+			if text := s.client("logs", early) + " " + s.client("logs", late); text != "early late" || first.Lease != "l-7" || second.Lease != "l-8" {
 				t.Errorf("the queue has printed %q under the leases %s and %s", text, first.Lease, second.Lease)
 			}
 			if id := s.submitFirst("box:gpu0", "true"); id != "j-11" || early != "j-10" {

@@ -83,7 +83,7 @@ func (o *opened) useProjects() {
 		// The record of the build also names the files that it has read.
 		o.write(p.path("packages"), p.Name+"\nanother\n")
 		id := o.waitJob(run(), "succeeded").ID
-		if got := o.admin("logs", id); !strings.HasSuffix(got, p.output(id)) {
+		if got := o.ann("logs", id); !strings.HasSuffix(got, p.output(id)) {
 			o.t.Errorf("%s has not built an environment for its changed packages:\n%s", id, got)
 		}
 	}

@@ -250,10 +250,19 @@ func number(id string) uint64 {
 func (o *opened) expectEnd(id, state, output string) wire.Job {
 	o.t.Helper()
 	job := o.waitJob(id, state)
-	if got := o.admin("logs", id); got != output {
+	if got := o.logsOf(job); got != output {
 		o.t.Errorf("the output of %s is %q, want %q", id, got, output)
 	}
 	return job
+}
+
+// logsOf reads a job's logs as its owner, who is ann or the administrator.
+func (o *opened) logsOf(job wire.Job) string {
+	o.t.Helper()
+	if job.Submitter == "ann" {
+		return o.ann("logs", job.ID)
+	}
+	return o.admin("logs", job.ID)
 }
 
 // testAgent: the agent starts as after a power cut. It reports what has happened to its jobs, and has their output

@@ -159,7 +159,7 @@ func (l lab) runAContainer() {
 // lastStep returns the number of the last checkpoint that a training job has reported.
 func (l lab) lastStep(job string) int {
 	l.root.t.Helper()
-	return l.root.number("rc logs " + job + " 2>&1 | grep -c ^saved")
+	return l.ann.number("rc logs " + job + " 2>&1 | grep -c ^saved")
 }
 
 // wantState waits for the end of jobs, and checks their state.
