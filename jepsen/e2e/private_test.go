@@ -29,7 +29,8 @@ echo $mark-result >result.txt
 touch $mark-filename
 echo $mark-temporary >"$TMPDIR/note"
 echo "$mark-log $TMPDIR"
-exec sleep $1
+sleep $1
+exit $2
 `
 
 var (
@@ -42,23 +43,26 @@ var (
 // plantedData describes where the user ann has planted texts.
 type plantedData struct {
 	running string   // the ID of her running job
-	ids     []string // of her jobs and her array, and of the host and device that they use
+	ids     []string // of her jobs, array and service, and of the host and device that they use
 	files   []string // the paths of her files, relative to a job's directory or absolute
 	sums    []string // the IDs of her stored uploads and results
 }
 
-// plant gives ann a finished job, a finished array and a running job. token is one of hers.
+// plant gives ann a failed job, a finished array, a service and a running job. token is one of hers.
 func plant(c *Cluster, ann colleague, token string) plantedData {
-	const run = `rc run --detach --sync . --env NOTE=planted-variable --setup ': planted-setup' `
+	const options = ` --sync . --env NOTE=planted-variable --setup ': planted-setup' `
+	const run = "rc run --detach" + options
 	ann.must("cat >plant.sh <<'EOF'\n" + plantScript + "EOF")
-	finished := ann.must(run + "sh plant.sh 0")
-	array := ann.must(run + "--each s=0,0.0 sh plant.sh {s}")
-	ann.must("rc wait " + finished + " " + array)
-	running := ann.must(run + "sh plant.sh 1000")
+	finished := ann.must(run + "sh plant.sh 0 1")
+	array := ann.must(run + "--each s=0,0.0 sh plant.sh {s} 0")
+	ann.must("! rc wait " + finished + " && rc wait " + array)
+	ann.must("rc service set notes --detach" + options + "sh plant.sh 1000 {port}")
+	c.awaitLog(ann, "notes", `(planted-log)`)
+	running := ann.must(run + "sh plant.sh 1000 0")
 	temporary := c.awaitLog(ann, running, `planted-log (/.*)`)
 	p := plantedData{
 		running: running,
-		ids:     []string{finished, array, running, "ann", "box", "box:gpu0"},
+		ids:     []string{finished, array, running, "notes", "ann", "box", "box:gpu0"},
 		files:   []string{".", "result.txt", "plant.sh", temporary + "/note"},
 	}
 	for _, job := range []string{finished, running} {
@@ -93,9 +97,11 @@ func (p plantedData) paths(pattern string, queries []string) (paths []string) {
 	case "{$}":
 		return p.paths(strings.TrimSuffix(pattern, first), queries)
 	default:
-		values := p.ids
-		if first == "{bundle}" || first == "{sum}" {
-			values = p.sums
+		values, known := map[string][]string{
+			"{id}": p.ids, "{name}": p.ids, "{bundle}": p.sums, "{sum}": p.sums, "{file}": {"app.js"}, "{anything...}": {"other"},
+		}[first]
+		if !known {
+			panic("add values for the placeholder " + first + " of " + pattern)
 		}
 		for _, value := range values {
 			paths = append(paths, p.paths(strings.Replace(pattern, first, value, 1), queries)...)
@@ -234,10 +240,11 @@ func (p plantedData) search(c *Cluster, token string) map[string]map[string]stri
 	}
 	p.readWithMCP(c, token, through("MCP"))
 
-	// These commands read by starting a job on the host.
-	found, note := through("a job"), p.files[len(p.files)-1]
+	// Most of these commands read by starting a job on the host.
+	found, note := through("the CLI"), p.files[len(p.files)-1]
 	for _, args := range [][]string{
 		{"cp", "box:" + note, "-"}, {"cp", p.running + ":plant.sh", "-"}, {"run", "cat", note}, {"exec", p.running, "cat", note},
+		{"logs", p.running}, {"why", p.ids[0]},
 	} {
 		cmd, _, _ := c.RC(c.t.Context(), args...)
 		cmd.Env, cmd.Stdout, cmd.Stderr = c.Env(token), nil, nil
@@ -249,7 +256,7 @@ func (p plantedData) search(c *Cluster, token string) map[string]map[string]stri
 
 func TestNoInterfaceShowsAUsersDataToOthers(t *testing.T) {
 	t.Parallel()
-	c := startPerUserWith(t, Options{Controllers: 1, Devices: 3}, "true")
+	c := startPerUserWith(t, Options{Controllers: 1, Devices: 4}, "true")
 	c.awaitAccounts("per-user")
 	tokenOf := func(role, name string) string {
 		return strings.TrimSpace(c.MustRC("token", "create", "--role", role, "--name", name, "--secret"))
@@ -268,8 +275,8 @@ func TestNoInterfaceShowsAUsersDataToOthers(t *testing.T) {
 	byOwner := map[string]string{}
 	for name, places := range p.search(c, annsToken) {
 		t.Logf("%s shows to the owner: %v", name, places)
-		if len(places) == 0 {
-			t.Errorf("%s shows nothing to the owner, so that search proves nothing", name)
+		if places["log"] == "" {
+			t.Errorf("%s shows no log to the owner, so that search proves nothing", name)
 		}
 		maps.Copy(byOwner, places)
 	}
