@@ -111,7 +111,7 @@ func (s *supervisor) hiddenAdvice(r Result) string {
 	}
 	file := files[i]
 	if spec.Env["PATH"] != "" && !strings.Contains(strings.Join(words, " "), file) {
-		file = "a part of the job's PATH" // everyone can read the output, but not the variables
+		file = "a part of the job's PATH" // the owner's groups can read the output, but not the variables
 	}
 	if dir := in.hiding(files[i]); dir != spec.Home {
 		return fmt.Sprintf("the image has %s, but the host's directory %s hides it; use another --mount or --cwd", file, dir)

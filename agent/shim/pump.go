@@ -50,8 +50,8 @@ type pump struct {
 
 	pipes     [2]int // stdout, stderr; -1 when closed
 	pipeOrder *pipeOrder
-	// masks remove the tokens of jobs from stored output, which other users can read. Many scripts print
-	// their environment.
+	// masks remove the tokens of jobs from stored output, which the owner's groups can read. Many
+	// scripts print their environment.
 	masks [2]jobtoken.Mask
 	// secrets remove the secret values of the job from stored output. They may hold back its last bytes.
 	secrets  [2]mask.Styled

@@ -55,6 +55,6 @@ func (r *submission) addSetup(o *client.SubmitOptions) {
 			env[name] = value
 		}
 	}
-	o.Secrets = job.FindTokens(nil, env).Holders(env) // the logs of the script mask them, too
+	o.Secrets = job.FindTokens(nil, env).Holders(env) // so that the build's output masks them
 	maps.Copy(o.Env, env)
 }
