@@ -140,7 +140,7 @@ func TestOnlyTheCurrentKeyOfAMemberOpensOtherControllers(t *testing.T) {
 	if opens(old) || !opens(current) {
 		t.Errorf("after a rotation, the old key opens: %t, the new one: %t", opens(old), opens(current))
 	}
-	c.MustRC("raft", "remove", here.ID, "--yes")
+	c.UntilRC("raft", "remove", here.ID, "--yes")
 	if opens(current) {
 		t.Error("the key of a removed controller is accepted")
 	}
