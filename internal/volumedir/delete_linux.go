@@ -256,13 +256,18 @@ func (d dir) empty(ctx context.Context, name string) error {
 		return err
 	}
 	defer child.close()
-	child.makeWritable()
-	names, err := child.names()
+	return child.removeEntries(ctx)
+}
+
+// removeEntries is empty for d itself.
+func (d dir) removeEntries(ctx context.Context) error {
+	d.makeWritable()
+	names, err := d.names()
 	for _, name := range names {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		err = cmp.Or(err, child.remove(ctx, name))
+		err = cmp.Or(err, d.remove(ctx, name))
 	}
 	return err
 }
