@@ -31,7 +31,12 @@ var ErrSurvivors = errors.New("processes are still running")
 // error joins the errors of all jobs: ErrSurvivors with PIDs, unreadable records, the error of ctx.
 // A missing directory has no jobs.
 func Drain(ctx context.Context, dataDir string, logger *slog.Logger) error {
-	return killJobs(ctx, dataDir, model.Kill{Reason: model.HostDrained, Cause: model.KillByAgent}, logger)
+	removeTempDirs := drainTempDirs(ctx, dataDir, logger)
+	err := killJobs(ctx, dataDir, model.Kill{Reason: model.HostDrained, Cause: model.KillByAgent}, logger)
+	if err == nil {
+		removeTempDirs()
+	}
+	return err
 }
 
 // killJobs is Drain with the reason for the jobs.

@@ -172,6 +172,7 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	if err := f.umaskInContainer(&p, image); err != nil {
 		return hostError{err}
 	}
+	preferCachesOfImage(p.Env, image)
 	if len(c.GPUs) > 0 {
 		avoidNUMACalls(p.Env, image)
 	}
@@ -312,6 +313,11 @@ func (f *finder) mounts() (all []container.Mount, err error) {
 			err = add(path, readOnly)
 		}
 		if err != nil {
+			return nil, err
+		}
+	}
+	for _, dir := range f.tempDirs() {
+		if err := add(dir, false); err != nil {
 			return nil, err
 		}
 	}

@@ -50,6 +50,9 @@ func (j *job) recipe() recipe {
 	for _, pair := range os.Environ() {
 		name, value, _ := strings.Cut(pair, "=")
 		counts := strings.HasPrefix(name, "PIP_") || strings.HasPrefix(name, "UV_") || named[name] || isBuildVariable(name)
+		if hostenv.LeaseDirOf(value) != "" { // such as TMPDIR, which differs in each job
+			continue
+		}
 		if counts && !slices.Contains(j.Secrets, name) {
 			r.Variables[name] = sumOf([]byte(value))
 		}

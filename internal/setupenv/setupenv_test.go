@@ -170,6 +170,15 @@ func TestOnlyWhatABuildHasUsedCausesTheNext(t *testing.T) {
 	h.want(h.command(p, files, script), "at\n", "")
 }
 
+func TestTheTemporaryDirectoryOfAJobCausesNoBuild(t *testing.T) {
+	j := &job{Plan: Plan{Text: `pip wheel -w "$TMPDIR" "$SOURCE"`, Image: "image"}}
+	t.Setenv("TMPDIR", "/tmp/rc-0123456789ab/tmp")
+	t.Setenv("SOURCE", "/tmp/source")
+	if got := j.recipe().Variables; got["TMPDIR"] != "" || got["SOURCE"] == "" {
+		t.Errorf("the environment depends on %v, want SOURCE and not TMPDIR", got)
+	}
+}
+
 func TestAJobGetsWhatTheBuildHasWrittenAndNoOtherCode(t *testing.T) {
 	h := newHost(t)
 	p := Plan{Text: `echo building; mkdir build pkg/__pycache__; cp ext.c build/ext.so; chmod 755 build/ext.so; echo patched >> config; ln -s "$PWD/pkg/a.py" build/a.py; echo "$PWD" > "$RC_ENV/project"`}
