@@ -315,8 +315,8 @@ func TestSrunStartsTasksInTheImageOfItsJob(t *testing.T) {
 	c.prints(t, `mkdir sub; cd sub; srun -l bash -c 'echo $FROM_IMAGE ${PWD##*/}; squeue -h -j $SLURM_JOB_ID -o %t' | sort`,
 		"0: R\n0: yes sub\n1: R\n1: yes sub\n", options...)
 	// A clean-up of TMPDIR must not match the directory with srun.
-	c.prints(t, `echo $TMPDIR; ls "$TMPDIR" | grep rc-slurm; srun printenv TMPDIR`,
-		"/tmp\n/tmp\n/tmp\n", append(options, "--export", "ALL,TMPDIR=/only/on/a/laptop")...)
+	c.prints(t, `echo ${TMPDIR%/rc-*}; ls -A "$TMPDIR"; : >$TMPDIR/first; srun bash -c 'echo ${TMPDIR%/rc-*}; ls $TMPDIR' | sort`,
+		"/tmp\n/tmp\n/tmp\nfirst\n", append(options, "--export", "ALL,TMPDIR=/only/on/a/laptop")...)
 	cancelled.ready()
 	c.MustRC("kill", cancelled.id)
 	cancelled.stoppedOnce("killed", "TERM\n")

@@ -97,9 +97,9 @@ func TestReferenceOfTheSubset(t *testing.T) {
 		"  3 seconds.\n" +
 		"- `HOSTNAME` is the name of the machine that runs the script or task.\n" +
 		"- If the job runs in a different Unix account, `HOME` and `USER` refer to that account.\n" +
-		"- `TMPDIR` is always a writable directory. As in Slurm, a missing directory is created if its parent exists. If your\n" +
-		"  `TMPDIR` is unset or unusable, rc falls back to the host's or image's `TMPDIR`, then to `/tmp`. Other jobs may share\n" +
-		"  the directory, so create your own with `mktemp -d`.\n\n" +
+		"- `TMPDIR` is the job's private [temporary directory](variables.md#the-temporary-directory), which `srun` tasks share.\n" +
+		"  Your own `TMPDIR` becomes its parent, unless `--export` gives `TMPDIR` a value. The path is the same on all hosts\n" +
+		"  that use the same local parent. If the script sets `TMPDIR`, its tasks get that value wherever it is writable.\n\n" +
 		"`sbatch` reads options from these environment variables, and ignores other `SBATCH_*` variables with a warning:\n" +
 		ticked(slices.Sorted(maps.Keys(sbatchVariables()))) + ".\n\n" +
 		"### Distributed training\n\n" +

@@ -61,6 +61,9 @@ type submission struct {
 	notify     []string
 	notifySelf bool
 	notes      []string // for stderr
+
+	tempParent  string // see the function tempParent
+	privateTemp bool
 }
 
 // readSubmission reads the script and all options. What is wrong with options is in s.problems afterwards.
@@ -204,6 +207,7 @@ func (r *submission) setEnvironment(s *sbatchSettings, environ []string) {
 			r.Env = append(r.Env, []byte(pair))
 		}
 	}
+	r.tempParent, r.privateTemp = tempParent(environ, r.Env, s.text("export"))
 	for _, item := range runner.ExportItems(s.text("export")) {
 		if name, _, _ := strings.Cut(item, "="); withheldVariable(name) {
 			s.ignore("%s in --export (set it in the script)", name)
@@ -333,6 +337,7 @@ func (r *submission) submitOptions(userPath string) (client.SubmitOptions, error
 		return o, r.tooLarge(size, "a job can store")
 	}
 	r.addSetup(&o)
+	r.addTempDir(&o)
 	if r.shape.hosts > 1 {
 		o.Hosts = r.shape.hosts
 	}

@@ -133,6 +133,9 @@ func (b *Batch) environment(host variables, hosts []string) variables {
 	if path, ok := defaults["PATH"]; ok {
 		env["PATH"] = path + ":" + host["PATH"]
 	}
+	if _, inherited := host[hostenv.TempParentEnv]; inherited && hostenv.LeaseDirOf(defaults["TMPDIR"]) != "" {
+		delete(own, "TMPDIR") // the host has created the job's own directory in it
+	}
 	for name, value := range own {
 		if _, isDefault := defaults[name]; isDefault || !b.hostDecides(host, own, name) {
 			env[name] = value

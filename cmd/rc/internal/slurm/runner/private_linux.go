@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"rcd/internal/hostenv"
 )
 
 // privateDir is a temporary directory that only the account of the job can enter. It has links to this program
@@ -23,8 +25,10 @@ func newPrivateDir(script []byte) (*privateDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The agent removes the first one with the lease, also after SIGKILL. An image may have no /tmp.
-	parents := slices.DeleteFunc([]string{os.Getenv("TMUX_TMPDIR"), os.TempDir(), "/dev/shm"}, func(dir string) bool { return dir == "" })
+	// The agent removes the first two with the lease, also after SIGKILL. A container has only the second,
+	// which a script does not delete with its TMPDIR. An image may have no /tmp.
+	parents := []string{os.Getenv("TMUX_TMPDIR"), hostenv.LeaseDirOf(os.TempDir()), os.TempDir(), "/dev/shm"}
+	parents = slices.DeleteFunc(parents, func(dir string) bool { return dir == "" })
 	var first error
 	for _, parent := range parents {
 		d := &privateDir{}
