@@ -169,8 +169,8 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	if f.Environment != nil {
 		f.Environment.enterContainer(&p, image)
 	}
-	if err := f.umaskInContainer(&p, image); err != nil {
-		return hostError{err}
+	if err := f.umaskInContainer(&p, image, isStatic()); err != nil {
+		return err
 	}
 	preferCachesOfImage(p.Env, image)
 	if len(c.GPUs) > 0 {

@@ -6,7 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"rcd/agent/container"
 	"rcd/agent/internal/peruser"
@@ -44,16 +47,31 @@ const (
 	umaskVerb = "umask"
 )
 
+// isStatic reports whether this program runs without a dynamic loader, and so in any image.
+func isStatic() bool {
+	const loaderAddress = 7 // AT_BASE in getauxval(3)
+	vector, _ := unix.Auxv()
+	return !slices.ContainsFunc(vector, func(entry [2]uintptr) bool { return entry[0] == loaderAddress && entry[1] != 0 })
+}
+
 // umaskInContainer makes the shim the first program of a container that needs the submitter's umask.
-// Docker has no option for a umask, and an image may have no shell.
-func (s Spec) umaskInContainer(p *container.Program, image container.Image) (err error) {
+// Docker has no option for a umask, and an image may have no shell. A shim that is not static may
+// not run in the image, so the job then keeps the engine's umask, unless that would expose its files.
+func (s Spec) umaskInContainer(p *container.Program, image container.Image, static bool) (err error) {
 	mask, own := s.ownUmask()
 	if !own || mask == engineUmask {
 		return nil
 	}
 	if p.Setup == "" {
+		if !static && mask&^engineUmask == 0 {
+			return nil
+		}
+		if !static {
+			return fmt.Errorf("this host cannot set umask %03o in a container, because its agent runs without the static shim; "+
+				"run umask 022 before you submit, or ask an administrator to install rcd from a release and check the agent's log", mask)
+		}
 		if p.Setup, err = os.Executable(); err != nil {
-			return err
+			return hostError{err}
 		}
 	}
 	if !p.NoEntrypoint {
