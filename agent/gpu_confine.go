@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,7 +50,7 @@ func (a *agent) confine(j *job, spec *shim.Spec) (err error) {
 	spec.Container, spec.Outer, err = a.container(j, spec.StartJob, access)
 	if spec.Container != nil {
 		spec.ContainerOptions = a.settings().ContainerOptions
-		spec.Pull = a.pullPolicy(spec.StartJob)
+		spec.ImageChecks = filepath.Join(a.config.DataDir, imageChecksDir)
 	}
 	return err
 }

@@ -32,6 +32,8 @@ type Container struct {
 	ImageTimeout time.Duration `cbor:"6,keyasint"`
 	// Groups may open Devices. The program has them in addition to those of its user.
 	Groups []uint32 `cbor:"7,keyasint,omitempty"`
+	// Checks applies to Obtain without a policy. It is not stored.
+	Checks Checks `cbor:"-"`
 }
 
 // Program is what runs in a container.

@@ -27,7 +27,8 @@ type Image struct {
 	Path            string   // its variable PATH, or ""
 	Env             []string // its variables, as NAME=VALUE
 
-	hasRepositoryDigest bool // the engine has recorded Digest for the repository of the name
+	hasRepositoryDigest bool   // the engine has recorded Digest for the repository of the name
+	notice              string // the line that tells a job why the image may be outdated, or ""
 }
 
 // Command returns what the image runs for arguments; without any, for its default ones.
@@ -47,6 +48,14 @@ func (c Container) Pull(ctx context.Context, image string, progress io.Writer) e
 // Obtain returns the image with a name, and downloads it first if the policy requires that. It writes the
 // messages of the engine to progress. ctx limits the time.
 func (c Container) Obtain(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
+	if policy == "" && c.Checks.Array != "" {
+		return c.obtainForArray(ctx, name, progress)
+	}
+	return c.obtain(ctx, name, policy, progress)
+}
+
+// obtain is Obtain without regard to the job's array.
+func (c Container) obtain(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
 	if policy != model.PullAlways {
 		image, err := c.Engine.local(ctx, name)
 		switch {

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 const (
 	// registryTimeout limits how long a job whose image is on the host waits for a registry to respond.
 	registryTimeout = 10 * time.Second
+	// silentPeriod is how long a host skips a registry that has not responded.
+	silentPeriod = 5 * time.Minute
 	// quietPull is how long a pull may take before the job is told of it. An up-to-date image needs
 	// only a few requests.
 	quietPull = 5 * time.Second
@@ -28,58 +31,118 @@ func (i Image) mayBePushedAgain(name string) bool {
 	return hasRegistry && !strings.Contains(name, "@") && i.hasRepositoryDigest
 }
 
+// registryOf returns the host name of an image's registry.
+func registryOf(name string) string {
+	if first, _, _ := strings.Cut(name, "/"); strings.ContainsAny(first, ".:") {
+		return first
+	}
+	return "docker.io"
+}
+
 // refresh returns the image that the registry has under the tag of a cached image. If the registry
-// cannot tell, it says so to progress and returns cached, so that offline hosts keep working.
+// cannot tell, it says so to progress and returns cached, so that offline hosts keep working. It
+// fails if the registry has another image that the host cannot download.
 func (c Container) refresh(ctx context.Context, name string, cached Image, progress io.Writer) (Image, error) {
 	if !cached.mayBePushedAgain(name) {
 		return cached, nil
 	}
 	name = c.Engine.qualified(name)
 	keep := func(why string) (Image, error) {
-		fmt.Fprintf(progress, "rc: using the host's copy of image %s, because %s; to skip this check, add --pull missing\n", name, why)
+		cached.notice = fmt.Sprintf("rc: using the host's copy of image %s, because %s; to skip this check, add --pull missing\n", name, why)
+		_, _ = io.WriteString(progress, cached.notice)
 		return cached, nil
 	}
-	// Pulling the cached digest transfers no data. It shows that the registry responds, and that
-	// replacing the cached image cannot lose a build that exists only on the host.
-	probe, cancel := context.WithTimeout(ctx, registryTimeout)
-	defer cancel()
-	err := c.download(probe, repositoryOf(name)+"@"+cached.Digest, io.Discard)
-	// Podman and Docker's containerd store, in which the ID is the digest, also record a digest for a
-	// local build. Other stores record it only for an image that has been in the registry.
-	wasInRegistry := !c.Engine.Podman && cached.ID != cached.Digest
-	switch {
-	case ctx.Err() != nil:
-		return Image{}, ctx.Err()
-	case errors.Is(err, errNotInRegistry) && !wasInRegistry:
-		return keep("it may have been built on the host (--pull always replaces it)")
-	case err != nil && !errors.Is(err, errNotInRegistry):
-		return keep("its registry is unreachable or denies access")
+	const unreachable = "its registry is unreachable"
+	silent := "silent " + registryOf(name)
+	if c.Checks.noted(silent, silentPeriod) {
+		return keep(unreachable)
 	}
-	if err := c.downloadQuietly(ctx, name, progress); errors.Is(err, errNotInRegistry) {
+	// Podman and Docker's containerd store, in which the ID is the digest, also record a digest for a
+	// local build, which must not be replaced. Pulling that digest tells, and transfers no data.
+	pinned := func(i Image) string { return repositoryOf(name) + "@" + i.Digest }
+	mayBeLocal := (c.Engine.Podman || cached.ID == cached.Digest) && !c.Checks.noted(pinned(cached), keepChecks)
+	var pull quietResult
+	if mayBeLocal {
+		if pull = c.downloadQuietly(ctx, pinned(cached), io.Discard); errors.Is(pull.err, errNotInRegistry) {
+			return keep("it may have been built on the host (--pull always replaces it)")
+		}
+	}
+	outdated := false
+	if pull.err == nil {
+		pull = c.downloadQuietly(ctx, name, progress)
+		outdated = pull.foundOtherImage()
+	}
+	switch {
+	case pull.err == nil:
+	case ctx.Err() != nil:
+		return Image{}, pull.err
+	case outdated:
+		return Image{}, fmt.Errorf("%w; to run the host's older copy, add --pull missing", pull.err)
+	case pull.timedOut:
+		c.Checks.note(silent)
+		return keep(unreachable)
+	case errors.Is(pull.err, errNotInRegistry):
 		return keep("its registry lacks that tag")
-	} else if err != nil {
-		return Image{}, err
+	default:
+		return keep(fmt.Sprintf("%s or denies access (%s)", unreachable, LastMessage(pull.messages)))
 	}
 	image, err := c.Engine.inspect(ctx, name)
 	if err != nil {
 		return Image{}, marked{err, ErrHost}
 	}
+	c.Checks.note(pinned(image))
 	if image.ID != cached.ID {
 		fmt.Fprintf(progress, "rc: downloaded a newer version of image %s\n", name)
 	}
 	return image, nil
 }
 
+// quietResult is the result of downloadQuietly.
+type quietResult struct {
+	err      error
+	messages string // of the engine
+	timedOut bool   // the registry has not responded
+}
+
+// foundOtherImage reports whether a failed pull shows that the tag points to an image that the host lacks.
+func (r quietResult) foundOtherImage() bool {
+	cause := causeOfPull(LastMessage(r.messages))
+	return cause == pullNoSpace || cause == pullOtherCPU || containsAny(r.messages)("pulling fs layer", "copying blob")
+}
+
+// pullWatcher collects the messages of a pull, and stops a timer when they show that the registry
+// has responded. Engines have no other way to report that.
+type pullWatcher struct {
+	messages strings.Builder
+	timer    *time.Timer // nil once it is stopped
+}
+
+func (w *pullWatcher) Write(p []byte) (int, error) {
+	w.messages.Write(p)
+	if w.timer != nil && containsAny(w.messages.String())("pulling from", "getting image source", "copying blob") {
+		w.timer.Stop()
+		w.timer = nil
+	}
+	return len(p), nil
+}
+
 // downloadQuietly is download without the messages of the engine, which would otherwise begin the
-// logs of every job. It writes one line to progress if the download is slow.
-func (c Container) downloadQuietly(ctx context.Context, name string, progress io.Writer) error {
+// logs of every job. It writes one line to progress if the download is slow, and gives up if the
+// registry does not respond within registryTimeout.
+func (c Container) downloadQuietly(ctx context.Context, name string, progress io.Writer) quietResult {
+	pull, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := time.AfterFunc(cmp.Or(c.Checks.timeout, registryTimeout), cancel)
+	defer timer.Stop()
+	watcher := &pullWatcher{timer: timer}
 	done := make(chan error, 1)
-	go func() { done <- c.download(ctx, name, io.Discard) }()
+	go func() { done <- c.download(pull, name, watcher) }()
+	var err error
 	select {
-	case err := <-done:
-		return err
+	case err = <-done:
 	case <-time.After(quietPull):
 		fmt.Fprintf(progress, "rc: updating image %s\n", name)
-		return <-done
+		err = <-done
 	}
+	return quietResult{err: err, messages: watcher.messages.String(), timedOut: pull.Err() != nil && ctx.Err() == nil}
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -39,9 +41,13 @@ esac`
 		"built with containerd":   {id: "sha256:aa", digestErr: unknown, asks: true, says: "built on the host"},
 		"built with Podman":       {podman: true, digestErr: unknown, asks: true, says: "built on the host"},
 		"tagged on the host":      {tagErr: unknown, asks: true, says: "lacks that tag"},
-		"offline":                 {digestErr: offline, asks: true, says: "unreachable"},
-		"logged out":              {digestErr: "unauthorized", asks: true, says: "denies access"},
+		"offline":                 {digestErr: offline, tagErr: offline, asks: true, says: "unreachable"},
+		"logged out":              {digestErr: "unauthorized", tagErr: "unauthorized", asks: true, says: "denies access"},
 		"newer one does not fit":  {tagErr: "no space left on device", asks: true, err: ErrNoSpace},
+		"offline with Podman":     {podman: true, digestErr: offline, asks: true, says: "unreachable"},
+		"rate limit":              {tagErr: "1: Pulling from lab/train\ntoomanyrequests", asks: true, says: "toomanyrequests"},
+		"server error":            {podman: true, tagErr: "503 Service Unavailable", asks: true, says: "503"},
+		"newer one breaks off":    {tagErr: "ab: Pulling fs layer\nconnection reset", asks: true, err: ErrHost},
 		"built with Docker":       {noDigest: true},
 		"official image":          {name: "docker.io/library/python:3.12"},
 		"pinned":                  {name: "lab/train@sha256:aa"},
@@ -73,4 +79,97 @@ esac`
 			t.Errorf("%s: the job is told %q, want %q", title, said.String(), test.says)
 		}
 	}
+}
+
+// fakeRegistry returns a container whose engine has lab/train:1 as v0, and a function that counts its
+// pulls. A pull runs a command, and then stores the next version.
+func fakeRegistry(t *testing.T, command string) (Container, func() int) {
+	c := fake(t, `touch "$0.pulls"; case $1 in
+ps) echo NAMES;;
+image) case $3 in localhost/*) exit 1;; v*) id=$3; [ ! -e "$0.pruned" ] || exit 1;; *) id=v$(wc -l < "$0.pulls");; esac
+	echo '[{"Id":"'$id'","RepoDigests":["lab/train@sha256:'$id'","store:5000/train@sha256:'$id'"]}]';;
+pull) `+command+`; echo >> "$0.pulls";;
+esac`, time.Minute)
+	c.Checks.Dir = t.TempDir()
+	return c, func() int {
+		pulls, _ := os.ReadFile(c.Engine.Program + ".pulls")
+		return len(pulls)
+	}
+}
+
+func TestAnImageFromARegistryIsCheckedWithOnePull(t *testing.T) {
+	for podman, want := range map[bool]int{false: 2, true: 3} { // Podman's first check rules out a local build
+		c, pulls := fakeRegistry(t, ":")
+		c.Engine.Podman = podman
+		for range 2 {
+			if _, err := c.Obtain(t.Context(), "lab/train:1", "", io.Discard); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if pulls() != want {
+			t.Errorf("Podman %t: %d pulls for two jobs, want %d", podman, pulls(), want)
+		}
+	}
+}
+
+func TestASilentRegistryIsSkippedForAWhile(t *testing.T) {
+	c, pulls := fakeRegistry(t, ":")
+	silent, _ := fakeRegistry(t, "exec sleep 600")
+	silent.Checks = Checks{Dir: c.Checks.Dir, timeout: time.Millisecond}
+	for _, c := range []Container{silent, c} {
+		var said strings.Builder
+		if image, err := c.Obtain(t.Context(), "lab/train:1", "", &said); image.ID != "v0" || !strings.Contains(said.String(), "unreachable") {
+			t.Fatalf("image %q, error %v and notice %q, want the host's copy and a notice", image.ID, err, said.String())
+		}
+	}
+	if _, err := c.Obtain(t.Context(), "store:5000/train", "", io.Discard); pulls() != 1 {
+		t.Errorf("%d pulls and error %v, want one from the other registry", pulls(), err)
+	}
+	if err := os.Chtimes(c.Checks.path("silent docker.io"), time.Time{}, time.Now().Add(-silentPeriod)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Obtain(t.Context(), "lab/train:1", "", io.Discard); pulls() != 2 {
+		t.Errorf("%d pulls and error %v, want a second one after the period", pulls(), err)
+	}
+}
+
+func TestADownloadHasNoShortTimeoutOnceTheRegistryResponds(t *testing.T) {
+	for message, responded := range map[string]bool{
+		"Using default tag: latest":       false,
+		"Trying to pull lab/train:1...":   false,
+		"1: Pulling from lab/train":       true,
+		"Getting image source signatures": true,
+	} {
+		timer := time.NewTimer(time.Hour)
+		_, _ = io.WriteString(&pullWatcher{timer: timer}, message)
+		if stopped := !timer.Stop(); stopped != responded {
+			t.Errorf("%q stops the timer: %t, want %t", message, stopped, responded)
+		}
+	}
+}
+
+func TestTheMembersOfAnArrayShareOneCheckAndOneImage(t *testing.T) {
+	c, pulls := fakeRegistry(t, ":")
+	member := func(array, want string) {
+		c := c
+		c.Checks.Array = array
+		if image, err := c.Obtain(t.Context(), "lab/train:1", "", io.Discard); image.ID != want || image.Digest != "sha256:"+want {
+			t.Errorf("array %s: image %q with digest %q and error %v, want %q", array, image.ID, image.Digest, err, want)
+		}
+	}
+	var first sync.WaitGroup
+	for range 4 {
+		first.Go(func() { member("a", "v1") })
+	}
+	first.Wait()
+	member("b", "v2")
+	member("a", "v1")
+	member("b", "v2")
+	if pulls() != 2 {
+		t.Errorf("%d pulls, want one for each array", pulls())
+	}
+	if err := os.WriteFile(c.Engine.Program+".pruned", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	member("a", "v3")
 }

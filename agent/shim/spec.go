@@ -87,6 +87,9 @@ type Spec struct {
 	// ContainerOptions are further options of the engine for Container.
 	ContainerOptions []string `cbor:"-"`
 
+	// ImageChecks is container.Checks.Dir for Container.
+	ImageChecks string `cbor:"-"`
+
 	// Environment is nil for a job without the environment of --setup.
 	Environment *Setup `cbor:"-"`
 
