@@ -103,6 +103,6 @@ func wouldStop(id string, before, after wire.Quorum) error {
 // from it.
 func wouldLoseLogs(id string, n int) error {
 	return refuse(wire.CodeLogsNotCopied,
-		"the other controllers have yet to copy %s from %s; try again when they have finished (see rc raft status --node ID), or stop %[2]s first to give up these logs",
+		"the other controllers have yet to copy %s from %s; to give up these logs, stop %[2]s before you remove it",
 		textfmt.Count(n, "job log"), id)
 }
