@@ -15,13 +15,14 @@ func checkLauncher(spec *model.JobSpec) error {
 	if spec.Hosts < 2 || len(command) == 0 {
 		return nil
 	}
-	const useTorchrun = "would train separately on each host; start the script with torchrun instead, as in: torchrun train.py"
+	const useTorchrun = "would train separately on each host; start the script with torchrun instead, as in: torchrun train.py. " +
+		"If a configuration file on the hosts connects them, wrap the command in sh -c"
 	switch program, args := path.Base(command[0]), command[1:]; {
 	case program == "deepspeed" && !hasOption(args, "-H", "--hostfile"):
 		return badRequest("deepspeed without --hostfile %s", useTorchrun)
 	// For several processes per host, Accelerate calls torchrun, which reads rc's variables.
 	case program == "accelerate" && slices.Index(args, "launch") == 0 && spec.PerHost() == 1 &&
-		!hasOption(args, "--num_machines", "--num_processes", "--config_file", "--multi_gpu"):
+		!hasOption(args, "--num_machines", "--config_file", "--multi_gpu"):
 		return badRequest("with one GPU per host, accelerate launch without --num_machines or --config_file %s", useTorchrun)
 	}
 	return nil

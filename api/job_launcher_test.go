@@ -17,6 +17,7 @@ func TestALauncherThatWouldNotConnectTheHostsIsRefused(t *testing.T) {
 		{".venv/bin/deepspeed --num_gpus 8 train.py", 2, 8, true},
 		{"env A=1 uv run deepspeed train.py", 2, 8, true},
 		{"accelerate launch --mixed_precision bf16 train.py", 2, 1, true},
+		{"accelerate launch --num_processes 2 train.py", 2, 1, true},
 		{"deepspeed train.py", 1, 8, false},
 		{"deepspeed --hostfile=hosts --no_ssh train.py", 2, 8, false},
 		{"uv run --with deepspeed torchrun train.py --deepspeed ds.json", 2, 8, false},
