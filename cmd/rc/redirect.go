@@ -72,7 +72,7 @@ func redirectedFile(stdout *os.File) (name string, isOutput bool) {
 	if err != nil || !output.Mode().IsRegular() {
 		return "", false
 	}
-	var newest time.Time
+	newest := time.Now().Add(-time.Minute) // an older file is not from this command line
 	entries, _ := os.ReadDir(".") // the check is optional
 	for _, entry := range entries {
 		if !comparisonRest().MatchString(entry.Name()) {
