@@ -139,7 +139,7 @@ func enterJob(server string) error {
 // sshd has added 022. Plain ssh and editors send none.
 func sessionUmask(server string) (mask int, ok bool) {
 	if mask, ok = model.Umask(os.Getenv(model.SSHUmaskEnv)).Bits(); ok && os.Getenv(ClientUmaskEnv) != "" {
-		return mask, true
+		return mask & 0o077, true // as for jobs
 	}
 	status, _ := os.ReadFile(server + "/status")
 	_, value, _ := strings.Cut(string(status), "\nUmask:")
