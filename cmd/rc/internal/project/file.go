@@ -261,7 +261,7 @@ func (f *file) addVariable(s *section, e entry, written yamlconf.Value) error {
 		return f.doc.Errorf(e.line, `env: the value starts with a typographic quote; use " or '`)
 	}
 	if envfile.HasReference(e.value) && written.Quote() != '\'' {
-		return f.doc.Errorf(e.line, "env: variables and commands are not expanded; write the full value, env: [NAME] to copy your variable, or single quotes to pass the $ unchanged")
+		return f.doc.Errorf(e.line, "env: variables and commands are not expanded; write the full value, use env: [NAME] to copy your variable, or put the value in single quotes to pass the $ unchanged")
 	}
 	if expansion().MatchString(e.value) && written.Quote() != '\'' {
 		f.doc.Noticef(e.line, "$ and ~ are not expanded; write env: [NAME] to copy your variable, or use single quotes if this is intended")
