@@ -92,7 +92,7 @@ func (c Container) refresh(ctx context.Context, name string, cached Image, progr
 	}
 	c.Checks.note(pinned(image))
 	if image.ID != cached.ID {
-		fmt.Fprintf(progress, "rc: downloaded a newer version of image %s\n", name)
+		_, _ = fmt.Fprintf(progress, "rc: downloaded a newer version of image %s\n", name)
 	}
 	return image, nil
 }
@@ -141,7 +141,7 @@ func (c Container) downloadQuietly(ctx context.Context, name string, progress io
 	select {
 	case err = <-done:
 	case <-time.After(quietPull):
-		fmt.Fprintf(progress, "rc: updating image %s\n", name)
+		_, _ = fmt.Fprintf(progress, "rc: updating image %s\n", name)
 		err = <-done
 	}
 	return quietResult{err: err, messages: watcher.messages.String(), timedOut: pull.Err() != nil && ctx.Err() == nil}
