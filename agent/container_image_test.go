@@ -139,8 +139,9 @@ func TestAJobRunsTheImageThatItReports(t *testing.T) {
 	a.wantOutput("", model.JobSpec{Hold: outer, Note: onHost}, "true") // as rc ssh and rc forward
 	a.c.kill(outer)
 
-	a.Push(t, "3")
-	wantVersion("2", second, model.JobSpec{NoEntrypoint: true})
+	third := a.Push(t, "3")
+	wantVersion("2", second, model.JobSpec{NoEntrypoint: true, Pull: model.PullMissing})
+	wantVersion("3", third, model.JobSpec{NoEntrypoint: true})
 }
 
 func TestAFailureOutsideTheDirectoryOfAnImageNamesIt(t *testing.T) {
