@@ -11,8 +11,8 @@ import (
 
 // RemoveTree deletes any directory of a user as carefully as a volume: it follows no symlink at or
 // below path, enters no mount, and makes read-only directories writable. It does nothing unless
-// path is a directory that belongs to uid, so root may call it although the user controls the
-// directories above. It deletes as much as it can, and returns the first error.
+// path is a directory that belongs to uid, but checks no owner below it: call it with the
+// permissions of uid. It deletes as much as it can, and returns the first error.
 func RemoveTree(ctx context.Context, path string, uid uint32) error {
 	parent := dir{path: filepath.Dir(path)}
 	fd, err := unix.Open(parent.path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

@@ -1,6 +1,7 @@
 package samepath
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -75,6 +76,22 @@ func (o owners) isExposed(entry string) bool {
 	}
 	stat, err := o.lstat(entry)
 	return err == nil && !o.trusts(stat.Uid)
+}
+
+// CheckExposure returns an error if another user could replace a directory, a component of its
+// absolute path, or an entry that the account creates in it. Call it as the account.
+func CheckExposure(dir string) error {
+	var host owners
+	resolved, err := walk("", dir, func(entry, _ string) error {
+		if host.isExposed(entry) {
+			return exposedError(entry)
+		}
+		return nil
+	})
+	if err == nil && host.isExposed(filepath.Join(resolved, rand.Text())) {
+		return exposedError("the files in " + resolved)
+	}
+	return err
 }
 
 // isPrivate reports whether a directory or one of its ancestors keeps all other users out.

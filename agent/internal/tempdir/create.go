@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/internal/mounttable"
+	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
 	"rcd/internal/hostenv"
 )
@@ -64,33 +65,7 @@ func (p Parent) prepare(d Dir) error {
 	if hostenv.LeaseDirOf(path) != "" || hostenv.LeaseDirOf(resolved) != "" {
 		return fmt.Errorf("%q is removed with another job", p.Path)
 	}
-	return cmp.Or(checkReplaceable(path, ""), checkReplaceable(resolved, ""))
-}
-
-// checkReplaceable returns an error if any user could have created, or could still replace, an
-// element of the path dir/entry. entry is "" for one that the account is about to create.
-func checkReplaceable(dir, entry string) error {
-	info, err := os.Stat(dir)
-	if err != nil {
-		return err
-	}
-	public := info.Mode()&0o002 != 0
-	if public && info.Mode()&fs.ModeSticky == 0 {
-		return fmt.Errorf("all users can replace the files in %q; run chmod +t on it", dir)
-	}
-	if public && entry != "" {
-		path := filepath.Join(dir, entry)
-		if info, err = os.Lstat(path); err != nil {
-			return err
-		}
-		if owner := ownerOf(info); owner != 0 && owner != unix.Geteuid() {
-			return fmt.Errorf("%q %w", path, errTaken)
-		}
-	}
-	if dir == "/" {
-		return nil
-	}
-	return checkReplaceable(filepath.Dir(dir), filepath.Base(dir))
+	return samepath.CheckExposure(path)
 }
 
 func ownerOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid) }

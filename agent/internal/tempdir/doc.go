@@ -5,8 +5,8 @@
 //	PARENT/rc-cache-UID  the account's caches that would otherwise be in TMPDIR; never removed
 //
 // PARENT is usually /tmp, which all users can write to, and the submitter can choose it. The package
-// must therefore never create anything with more than the account's permissions, use a directory that
-// another user has created, or delete through a link or a mount.
+// must therefore never create or delete anything with more than the account's permissions, use a
+// directory that another user has created, or delete through a link or a mount.
 //
 // Start with store.go.
 package tempdir

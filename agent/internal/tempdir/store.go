@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 
 	"rcd/agent/proc"
@@ -122,12 +124,12 @@ func (s *Store) create(d Dir, u *proc.User) error {
 	if err := os.Symlink(d.Path, s.recordOf(d)); err != nil {
 		return err
 	}
-	s.add(d)
-	err := u.Do(d.makeNew)
-	if err != nil && s.Withdraw(d) {
+	if err := u.Do(d.makeNew); err != nil {
 		_ = os.Remove(s.recordOf(d)) // otherwise the next agent does
+		return err
 	}
-	return err
+	s.add(d) // only now, so that no removal can overtake a creation that hangs
+	return nil
 }
 
 // TakeOver passes the directory of a failed job's last attempt to the hold that keeps its devices.
@@ -154,18 +156,30 @@ func (s *Store) TakeOver(failed uint64, hold model.JobRef, u *proc.User) (Dir, b
 // noGroup is the ID of a group without permissions.
 const noGroup = 65534
 
-// Remove deletes a directory and then its record. u is its account, or nil if that is unknown. The
-// account goes first, because a file server may deny root access. The agent then deletes any files
-// of other users, such as those from sudo.
+// accountOf returns the account with a user ID. It may need its groups to access a parent.
+func accountOf(uid uint32) *proc.User {
+	u := &proc.User{UID: uid, GID: noGroup}
+	entry, err := user.LookupId(fmt.Sprint(uid))
+	if err != nil {
+		return u
+	}
+	groups, _ := entry.GroupIds() // most parents need none
+	for _, group := range groups {
+		if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
+			u.Groups = append(u.Groups, uint32(gid))
+		}
+	}
+	return u
+}
+
+// Remove deletes a directory and then its record. u is its account, or nil if that is unknown. It
+// deletes only what the account can, because a job may have moved another user's directory into it.
 func (s *Store) Remove(ctx context.Context, d Dir, u *proc.User) error {
 	if u == nil && d.UID != uidOf(nil) {
-		u = &proc.User{UID: d.UID, GID: noGroup}
+		u = accountOf(d.UID)
 	}
-	remove := func() error { return volumedir.RemoveTree(ctx, d.Path, d.UID) }
-	if u == nil || u.Do(remove) != nil {
-		if err := remove(); err != nil {
-			return err
-		}
+	if err := u.Do(func() error { return volumedir.RemoveTree(ctx, d.Path, d.UID) }); err != nil {
+		return err
 	}
 	if err := os.Remove(s.recordOf(d)); !errors.Is(err, fs.ErrNotExist) {
 		return err

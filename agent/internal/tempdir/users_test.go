@@ -3,8 +3,10 @@ package tempdir
 import (
 	"errors"
 	"os"
+	"os/user"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -37,7 +39,7 @@ func TestAnotherUserCanNeitherReadNorProvideADirectory(t *testing.T) {
 	for _, path := range []string{in("ann"), in(nameFor("seed")), usualCache, usualCache + "-1"} {
 		plant(t, path)
 	}
-	if d, err := s.Create(first, ann, Parent{Path: in("ann"), Create: true}, ""); !errors.Is(err, errTaken) {
+	if d, err := s.Create(first, ann, Parent{Path: in("ann"), Create: true}, ""); err == nil {
 		t.Errorf("a planted parent: got %v, %v", d, err)
 	}
 	if d, err := s.Create(first, ann, parent, "seed"); !errors.Is(err, ErrNameTaken) {
@@ -75,12 +77,62 @@ func TestAnotherUserCanNeitherReadNorProvideADirectory(t *testing.T) {
 	}
 }
 
-func TestRemovalIncludesTheFilesOfRoot(t *testing.T) {
+func TestAParentMustBeSafeFromColleagues(t *testing.T) {
 	needRoot(t)
-	s := load(t, t.TempDir())
-	d, err := s.Create(first, ann, newParent(t), "")
-	must(t, err, os.MkdirAll(d.Temp()+"/of/sudo", 0o700))
-	if err := s.Remove(t.Context(), d, ann); err != nil || exists(d.Path) {
+	const team = 61000
+	member := &proc.User{UID: ann.UID, GID: ann.GID, Groups: []uint32{team}}
+	for name, c := range map[string]struct {
+		uid, gid    uint32
+		mode        uint32
+		top, ofUser bool // whether the directory qualifies, and the account's own one in it
+	}{
+		"a team's":                     {0, team, 0o2775, false, false},
+		"a team's with the sticky bit": {0, team, 0o3775, true, true},
+		"a colleague's":                {bob.UID, team, 0o1777, false, false},
+		"root's":                       {0, 0, 0o755, false, true},
+		"the account's with umask 002": {ann.UID, ann.GID, 0o775, true, true},
+	} {
+		top := filepath.Join(newParent(t).Path, "scratch")
+		own := filepath.Join(top, "ann")
+		must(t, os.MkdirAll(own, 0o700), os.Chown(own, int(ann.UID), int(ann.GID)), os.Chown(top, int(c.uid), int(c.gid)), unix.Chmod(top, c.mode))
+		for path, usable := range map[string]bool{top: c.top, own: c.ofUser} {
+			if _, err := load(t, t.TempDir()).Create(first, member, Parent{Path: path}, ""); (err == nil) != usable {
+				t.Errorf("%s, %s: got %v, want usable: %v", name, path, err, usable)
+			}
+		}
+	}
+}
+
+func TestRemovalDeletesOnlyWhatTheAccountCan(t *testing.T) {
+	needRoot(t)
+	s, parent := load(t, t.TempDir()), newParent(t)
+	d, err := s.Create(first, bob, parent, "")
+	project, moved := parent.Path+"/project", d.Temp()+"/project"
+	plant(t, project)
+	must(t, err, ann.Do(func() error {
+		return errors.Join(os.Mkdir(project+"/ann", 0o700), os.WriteFile(project+"/ann/thesis", nil, 0o600))
+	}))
+	must(t, bob.Do(func() error { return errors.Join(os.WriteFile(project+"/own", nil, 0o600), os.Rename(project, moved)) }))
+	for _, u := range []*proc.User{bob, nil} {
+		if err := s.Remove(t.Context(), d, u); err == nil || !exists(moved+"/ann/thesis") || exists(moved+"/own") {
+			t.Errorf("as %v: error %v, the other user's file exists: %v, the account's: %v", u, err, exists(moved+"/ann/thesis"), exists(moved+"/own"))
+		}
+	}
+}
+
+func TestRemovalAfterARestartHasTheGroupsOfTheAccount(t *testing.T) {
+	needRoot(t)
+	entry, err := user.Lookup("daemon")
+	if err != nil {
+		t.Skipf("the test needs the account daemon: %v", err)
+	}
+	uid, errUID := strconv.Atoi(entry.Uid)
+	gid, errGID := strconv.Atoi(entry.Gid)
+	s, parent := load(t, t.TempDir()), newParent(t)
+	must(t, errUID, errGID, os.Chown(parent.Path, 0, gid), unix.Chmod(parent.Path, 0o1770))
+	d, err := s.Create(first, &proc.User{UID: uint32(uid), GID: uint32(gid)}, parent, "")
+	must(t, err)
+	if err := s.Remove(t.Context(), d, nil); err != nil || exists(d.Path) {
 		t.Errorf("the directory exists: %v, error %v", exists(d.Path), err)
 	}
 }
