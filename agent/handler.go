@@ -108,6 +108,7 @@ func (a *agent) accept(j *job, start wire.StartJob) bool {
 		return false
 	}
 	j.ordered, j.filesOf, j.unpacking = time.Now(), filesJob(&start), makesDirectory(&start)
+	j.heldAfter = start.HeldAfter
 	a.jobs[j.key] = j
 	a.notify()
 	a.wait.Go(func() { a.run(j, &start) })

@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -17,6 +19,7 @@ import (
 	"rcd/agent/internal/samepath"
 	"rcd/agent/internal/tempdir"
 	"rcd/agent/proc"
+	"rcd/agent/script"
 	"rcd/agent/shim"
 	"rcd/internal/hostenv"
 	"rcd/model"
@@ -30,15 +33,17 @@ const (
 	tempDirEnv = "TMPDIR"
 	// tempRecordsDir, in the data directory, has the records of tempdir.Store.
 	tempRecordsDir = "temp-dirs"
-	// handOverTime is how long the directory of a failed job with --keep waits for its hold, after the
-	// leader has the outcome. The leader orders the hold right away, if there is one.
+	// handOverTime is how long the directory of a failed job with --keep waits for the order of its
+	// hold, after the leader has the outcome. The leader sends it right away, if there is a hold.
 	handOverTime = time.Minute
 	// removalRetry is the pause after a failed removal, which usually needs a repair of the host.
 	removalRetry = 10 * time.Minute
+	// memoryTempDir is the last resort for a parent, because its files use memory.
+	memoryTempDir = "/dev/shm"
 )
 
 // systemTempDirs are the parents if the job and the host choose none that is suitable.
-var systemTempDirs = []string{"/tmp", "/var/tmp", "/dev/shm"}
+var systemTempDirs = []string{"/tmp", "/var/tmp", memoryTempDir}
 
 // tempCaches are the caches that programs keep in TMPDIR by default, with the variables that move
 // them. Otherwise each job would compile or download their contents again.
@@ -51,7 +56,7 @@ var tempCaches = map[string]string{
 
 // enterTempDir gives a job the temporary directory of its lease, which the first job creates. A
 // lease has none if that job has its own TMPDIR, or if an earlier release has started it. The error
-// is a *startError.
+// is errKilled or a *startError.
 func (a *agent) enterTempDir(j *job, spec *shim.Spec, ordered *wire.StartJob, as config.Account) error {
 	_, ownTemp := ordered.Env[tempDirEnv]
 	d, found := a.tempDirs.Of(j.lease)
@@ -61,15 +66,35 @@ func (a *agent) enterTempDir(j *job, spec *shim.Spec, ordered *wire.StartJob, as
 	case ordered.HeldAfter != 0:
 		d, found = a.tempDirs.TakeOver(ordered.HeldAfter, j.ref(), as.User)
 	}
+	var place tempdir.Place
+	var err error
 	if !found {
-		var err error
-		if d, err = a.createTempDir(j, ordered, as); err != nil {
-			return a.notLaunched(j, err, model.OriginHost)
-		}
+		d, err = a.createTempDir(j, spec, ordered, as)
 	}
-	place, err := awaitTempDir(func() (tempdir.Place, error) { return d.Enter(as.User) })
-	if err != nil { // an earlier job of the lease may have damaged it
-		return a.notLaunched(j, fmt.Errorf("temporary directory: %w; start a new job or hold", err), model.OriginJob)
+	origin, timeout := model.OriginHost, diskTimeout
+	if j.hold != 0 {
+		timeout = script.FileTimeout
+	}
+	if err == nil {
+		origin = model.OriginJob // an earlier job of the lease may have damaged it
+		place, err = awaitPlace(d, as.User, timeout, j.cancel)
+	}
+	a.mu.Lock()
+	killed := j.killing.Reason != ""
+	a.mu.Unlock()
+	switch {
+	case err == nil:
+	case j.hold == 0 && killed:
+		return errKilled
+	case j.hold == 0:
+		return a.notLaunched(j, err, origin)
+	case !ownTemp: // the user may need this job to investigate
+		a.log.Warn("a job starts without the temporary directory of its lease", "job", j.job, "err", err)
+		spec.Warnings = append(spec.Warnings, fmt.Sprintf("TMPDIR is unset: %v", err))
+		defaults := hostenv.In(spec.Env)
+		delete(defaults, tempDirEnv) // the host's is probably on the same file system
+		delete(spec.Env, tempDirEnv)
+		defaults.Record(spec.Env)
 	}
 	if spec.Image != "" && place.NoExec { // torch.compile would fail, but works in the container's own /tmp
 		place = tempdir.Place{}
@@ -78,57 +103,132 @@ func (a *agent) enterTempDir(j *job, spec *shim.Spec, ordered *wire.StartJob, as
 	return nil
 }
 
-// awaitTempDir calls f, unless its file system hangs.
-func awaitTempDir[T any](f func() (T, error)) (result T, err error) {
-	const name = "the temporary directory"
-	done := make(chan T, 1)
-	err = proc.Respond(name, diskTimeout, nil, func() error {
-		result, err := f()
-		done <- result
+// awaitPlace is d.Enter, unless its file system hangs.
+func awaitPlace(d tempdir.Dir, u *proc.User, timeout time.Duration, cancel <-chan struct{}) (tempdir.Place, error) {
+	name := "the temporary directory " + d.Path
+	var place tempdir.Place // read only if the call has returned
+	err := proc.Respond(name, timeout, cancel, func() (err error) {
+		place, err = d.Enter(u)
 		return err
 	})
-	if errors.Is(err, proc.ErrNoResponse) {
-		return result, noResponse(name)
+	switch {
+	case errors.Is(err, proc.ErrNoResponse):
+		return tempdir.Place{}, noResponse(name)
+	case err != nil:
+		return tempdir.Place{}, fmt.Errorf("temporary directory: %w; start a new job or hold", err)
 	}
-	return <-done, err
+	return place, nil
 }
 
-// createTempDir creates the directory of a lease in the first suitable parent.
-func (a *agent) createTempDir(j *job, start *wire.StartJob, as config.Account) (d tempdir.Dir, err error) {
+// awaitCreation calls create, unless its file system hangs. It removes a directory that arrives too late.
+func (a *agent) awaitCreation(u *proc.User, cancel <-chan struct{}, create func() (tempdir.Dir, error)) (tempdir.Dir, error) {
+	const name = "the temporary directory"
+	created := make(chan tempdir.Dir, 1)
+	err := proc.Respond(name, diskTimeout, cancel, func() error {
+		d, err := create()
+		created <- d
+		return err
+	})
+	if !errors.Is(err, proc.ErrNoResponse) {
+		return <-created, err
+	}
+	a.wait.Go(func() {
+		select {
+		case d := <-created:
+			if a.tempDirs.Withdraw(d) {
+				a.removeTempDir(d, u)
+			}
+		case <-a.ctx.Done(): // the next agent finds its record
+		}
+	})
+	return tempdir.Dir{}, noResponse(name)
+}
+
+// createTempDir creates the directory of a lease in the first suitable parent. It adds a warning to
+// spec if the user would expect the files on another disk.
+func (a *agent) createTempDir(j *job, spec *shim.Spec, start *wire.StartJob, as config.Account) (tempdir.Dir, error) {
 	var seed string
 	if random := start.Env[hostenv.TempSeedEnv]; random != "" {
 		seed = fmt.Sprint(random, " ", start.Job-uint64(start.Rank), " ", start.Attempt)
 	}
+	ctx, cancel := a.contextOf(j)
+	defer cancel()
+	var chosenErr, systemErr error // about the first parent of each kind
 	for _, parent := range a.tempParents(start, as) {
-		if !a.isMounted(parent.Path, as.User) {
-			continue
+		var d tempdir.Dir
+		missing, err := a.checkTempParent(ctx, parent.Path, start, as.User)
+		if err == nil {
+			d, err = a.awaitCreation(as.User, j.cancel, func() (tempdir.Dir, error) { return a.tempDirs.Create(j.ref(), as.User, parent.Parent, seed) })
 		}
-		d, err = awaitTempDir(func() (tempdir.Dir, error) { return a.tempDirs.Create(j.ref(), as.User, parent, seed) })
 		switch {
-		case err == nil, errors.Is(err, proc.ErrNoResponse):
+		case err == nil:
+			spec.Warnings = append(spec.Warnings, tempWarnings(parent.Path, chosenErr, systemErr)...)
+			return d, nil
+		case errors.Is(err, proc.ErrNoResponse):
 			return d, err
 		case errors.Is(err, tempdir.ErrNameTaken): // the job's script would write to the other user's directory
 			return d, refusedError{fmt.Errorf("%w; submit the job again", err), model.RefusalDirectory}
+		case parent.chosen && !missing && isOtherTempDisk(parent.Path):
+			chosenErr = cmp.Or(chosenErr, err)
+		case slices.Contains(systemTempDirs, parent.Path):
+			systemErr = cmp.Or(systemErr, err)
 		}
-		a.log.Info("the temporary directory of a job needs another parent", "job", j.job, "err", err)
+		a.log.Info("the temporary directory of a job needs another parent", "job", j.job, "dir", parent.Path, "err", err)
 	}
-	return d, fmt.Errorf("create a temporary directory: %w; ask an operator to check /tmp on the host", err)
+	return tempdir.Dir{}, fmt.Errorf("create a temporary directory: %w; ask an operator to check /tmp on the host", systemErr)
+}
+
+// tempWarnings returns the line, if any, for a job whose directory is in parent after these errors.
+func tempWarnings(parent string, chosenErr, systemErr error) []string {
+	switch {
+	case parent == memoryTempDir && systemErr != nil:
+		return []string{fmt.Sprintf("TMPDIR is in %s, so its files use memory: %v; ask an operator to check /tmp on the host", parent, systemErr)}
+	case chosenErr != nil:
+		return []string{fmt.Sprintf("TMPDIR is in %s instead of the requested directory: %v", parent, chosenErr)}
+	}
+	return nil
+}
+
+// isOtherTempDisk reports whether a user may have chosen a parent for its disk, unlike a directory
+// in /tmp or that of another job.
+func isOtherTempDisk(path string) bool {
+	path = filepath.Clean(path)
+	return hostenv.LeaseDirOf(path) == "" && !samepath.Within(path, "/tmp") && !samepath.Within(path, "/var/tmp")
+}
+
+// tempParent is a candidate for the parent of a lease's directory.
+type tempParent struct {
+	tempdir.Parent
+	chosen bool // by the submitter or the host's env
 }
 
 // tempParents returns the places for the directory of a lease, the preferred one first.
-func (a *agent) tempParents(start *wire.StartJob, as config.Account) []tempdir.Parent {
-	parents := []tempdir.Parent{
-		{Path: start.Env[hostenv.TempParentEnv], Create: true},
-		{Path: a.settings().JobEnv(as, "")[tempDirEnv], Create: true},
-		{Path: os.Getenv(tempDirEnv)},
+func (a *agent) tempParents(start *wire.StartJob, as config.Account) []tempParent {
+	settings := a.settings()
+	ofHost := settings.JobEnv(as, "")[tempDirEnv]
+	// The first account to create a shared directory would lock out all others.
+	perUser := ofHost != settings.JobEnv(config.Account{}, "")[tempDirEnv]
+	parents := []tempParent{
+		{Parent: tempdir.Parent{Path: start.Env[hostenv.TempParentEnv], Create: true}, chosen: true},
+		{Parent: tempdir.Parent{Path: ofHost, Create: perUser}, chosen: true},
+		{Parent: tempdir.Parent{Path: os.Getenv(tempDirEnv)}},
 	}
-	parents = slices.DeleteFunc(parents, func(p tempdir.Parent) bool {
-		return !filepath.IsAbs(p.Path) || isCoveredByMirror(filepath.Clean(p.Path), start)
-	})
 	for _, dir := range systemTempDirs {
-		parents = append(parents, tempdir.Parent{Path: dir})
+		parents = append(parents, tempParent{Parent: tempdir.Parent{Path: dir}})
 	}
-	return parents
+	return slices.DeleteFunc(parents, func(p tempParent) bool { return p.Path == "" })
+}
+
+// checkTempParent returns an error if a job cannot reach a parent. missing: the host has no such
+// directory, although it may be possible to create it.
+func (a *agent) checkTempParent(ctx context.Context, path string, start *wire.StartJob, u *proc.User) (missing bool, _ error) {
+	switch {
+	case !filepath.IsAbs(path):
+		return true, fmt.Errorf("%q is not an absolute path", path)
+	case !slices.Contains(systemTempDirs, path) && isCoveredByMirror(filepath.Clean(path), start):
+		return false, fmt.Errorf("%q is in the job's project or one of its volumes", path)
+	}
+	return a.checkTempMount(ctx, path, u)
 }
 
 // isCoveredByMirror reports whether a job sees its project or a volume instead of a path of the host.
@@ -141,13 +241,20 @@ func isCoveredByMirror(path string, start *wire.StartJob) bool {
 	return samepath.Within(path, project) || slices.ContainsFunc(start.Volumes, covers)
 }
 
-// isMounted reports whether the file system of a path is mounted and responds. It waits for that.
-func (a *agent) isMounted(path string, u *proc.User) bool {
+// checkTempMount returns an error unless the file system of a path is mounted and responds. It waits
+// for that. missing is as in checkTempParent.
+func (a *agent) checkTempMount(ctx context.Context, path string, u *proc.User) (missing bool, _ error) {
 	if slices.Contains(systemTempDirs, path) { // spares most jobs the check
-		return true
+		return false, nil
 	}
-	found, err := a.mounts.Check(a.ctx, fileserver.Request{User: u, Path: path})
-	return err == nil && found.State != fileserver.Unresponsive && found.State != fileserver.Unmounted
+	found, err := a.mounts.Check(ctx, fileserver.Request{User: u, Path: path})
+	switch {
+	case err != nil:
+		return false, err
+	case found.State == fileserver.Unresponsive, found.State == fileserver.Unmounted:
+		return false, fmt.Errorf("the file system of %q is not mounted or does not respond", path)
+	}
+	return !found.Exists, nil
 }
 
 // setTempVariables sets TMPDIR, unless it is the job's own, and each variable for a cache that
@@ -214,23 +321,11 @@ func (a *agent) adoptTempDirs() {
 // removeAfterLease waits until all jobs of a lease have ended, and removes its directory unless the
 // hold of a failed job takes it over. It returns early when the agent stops.
 func (a *agent) removeAfterLease(d tempdir.Dir, u *proc.User, mayBeKept bool) {
-	for {
-		a.mu.Lock()
-		wake, waits := a.wake, mayBeKept && a.jobs[key{d.Job, d.Lease}] != nil // until the leader has the outcome
-		for _, j := range a.jobs {
-			if j.lease == d.Lease && j.outcome == nil {
-				waits = true
-			}
-		}
-		a.mu.Unlock()
-		if !waits {
-			break
-		}
-		select {
-		case <-wake:
-		case <-a.ctx.Done():
-			return
-		}
+	if !a.awaitNoJob(func(j *job) bool {
+		awaitsLeader := mayBeKept && j.key == key{d.Job, d.Lease} // it is listed until the leader has the outcome
+		return awaitsLeader || j.lease == d.Lease && j.outcome == nil
+	}) {
+		return
 	}
 	if mayBeKept {
 		select {
@@ -239,8 +334,27 @@ func (a *agent) removeAfterLease(d tempdir.Dir, u *proc.User, mayBeKept bool) {
 			return
 		}
 	}
-	if a.tempDirs.Withdraw(d) {
+	// A hold takes the directory over only after its devices are free and on_acquire has run.
+	if a.awaitNoJob(func(j *job) bool { return j.heldAfter == d.Job && j.outcome == nil }) && a.tempDirs.Withdraw(d) {
 		a.removeTempDir(d, u)
+	}
+}
+
+// awaitNoJob waits until no job matches. It returns false if the agent stops first. matches runs
+// with mu held.
+func (a *agent) awaitNoJob(matches func(*job) bool) bool {
+	for {
+		a.mu.Lock()
+		wake, found := a.wake, slices.ContainsFunc(slices.Collect(maps.Values(a.jobs)), matches)
+		a.mu.Unlock()
+		if !found {
+			return true
+		}
+		select {
+		case <-wake:
+		case <-a.ctx.Done():
+			return false
+		}
 	}
 }
 
@@ -248,8 +362,8 @@ func (a *agent) removeAfterLease(d tempdir.Dir, u *proc.User, mayBeKept bool) {
 // for a file system that hangs. The next agent then continues.
 func (a *agent) removeTempDir(d tempdir.Dir, u *proc.User) {
 	for {
-		err := errors.New("its file system is not mounted or does not respond")
-		if a.isMounted(filepath.Dir(d.Path), u) {
+		_, err := a.checkTempMount(a.ctx, filepath.Dir(d.Path), u)
+		if err == nil {
 			err = proc.Respond(d.Path, math.MaxInt64, a.ctx.Done(), func() error { return a.tempDirs.Remove(a.ctx, d, u) })
 		}
 		if err == nil || a.ctx.Err() != nil {

@@ -1,15 +1,19 @@
 package agent
 
 import (
+	"context"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/internal/tempdir"
+	"rcd/agent/proc"
 	"rcd/agent/shim"
 	"rcd/internal/await"
 	"rcd/internal/hostenv"
@@ -18,9 +22,11 @@ import (
 )
 
 // shortDir is t.TempDir with a path that leaves room for sockets.
-func shortDir(t *testing.T) string {
+func shortDir(t *testing.T) string { return shortDirIn(t, "/tmp") }
+
+func shortDirIn(t *testing.T, parent string) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "p")
+	dir, err := os.MkdirTemp(parent, "p")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,17 +114,20 @@ func TestATemporaryDirectoryEndsWithItsLeaseAndNotWithTheAgent(t *testing.T) {
 	await.True(t, "both leases", func() bool { return c.isRunning(1) && c.isRunning(2) })
 	held := c.printed(t, 3, inside(1), `echo kept >"$TMPDIR/file"; echo "$TMPDIR"`)
 	ended := c.printed(t, 4, func(s *wire.StartJob) { s.Lease, s.Hold, s.Devices = 2, 2, []string{"box:gpu1"} }, `echo "$TMPDIR"`)
+	cache := filepath.Dir(c.printed(t, 5, inside(1), `echo "$TORCHINDUCTOR_CACHE_DIR"`))
 	earlier.stop()
 
-	dir, err := os.Open(filepath.Dir(held))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
-		t.Error("the directory is not locked, so systemd-tmpfiles would delete old files")
-	}
-	if err := dir.Close(); err != nil {
-		t.Fatal(err)
+	for _, path := range []string{filepath.Dir(held), cache} {
+		dir, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
+			t.Errorf("%s is not locked, so systemd-tmpfiles would delete old files", path)
+		}
+		if err := dir.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if err := os.WriteFile(filepath.Join(ended, "stop"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -137,7 +146,7 @@ func TestATemporaryDirectoryEndsWithItsLeaseAndNotWithTheAgent(t *testing.T) {
 	later := startAgent(t, config)
 	awaitRemoval(t, ended)
 	awaitRemoval(t, orphan.Temp())
-	if got := c.printed(t, 5, inside(1), `cat "$TMPDIR/file"`); got != "kept" {
+	if got := c.printed(t, 6, inside(1), `cat "$TMPDIR/file"`); got != "kept" {
 		t.Errorf("after the restart, the hold has %q", got)
 	}
 	later.stop()
@@ -175,5 +184,118 @@ func TestJobsInsideALeaseOfAnEarlierReleaseKeepItsTMPDIR(t *testing.T) {
 	err := new(agent).enterTempDir(&job{key: key{2, 1}, hold: 1}, &spec, &wire.StartJob{}, selfAccounts[self])
 	if err != nil || len(spec.Env) != 1 || spec.Env["TMPDIR"] != "/scratch" {
 		t.Errorf("the variables are %v, error %v", spec.Env, err)
+	}
+}
+
+func TestTheDirectoryOfAFailedJobWaitsForAHoldThatStartsSlowly(t *testing.T) {
+	t.Parallel()
+	c, signals := newControl(t), t.TempDir()
+	var delayNext atomic.Bool
+	resume, release := context.WithCancel(t.Context())
+	defer release()
+	startAgentWith(t, testConfig(dataDir(t), c), func(d *Deps) {
+		d.shaped = func(a *agent) { a.handOverTime = 0 }
+		d.reached = func(p point) {
+			if p == atVacated && delayNext.Swap(false) {
+				<-resume.Done()
+			}
+		}
+	})
+	keep := func(s *wire.StartJob) { s.KeepS = 600 }
+	c.want(1, keep, sh(`echo trace >"$TMPDIR/file"; until [ -e '`+signals+`/fail' ]; do sleep 0.02; done; exit 3`)...)
+	await.True(t, "the job", func() bool { return c.isRunning(1) })
+	delayNext.Store(true)
+	onOtherDevice := []string{"box:gpu1"} // so that the order can arrive before the job fails
+	c.want(2, func(s *wire.StartJob) { s.Kind, s.HeldAfter, s.Devices = model.KindHold, 1, onOtherDevice })
+	await.True(t, "the order of the hold", func() bool { return !delayNext.Load() })
+	if err := os.WriteFile(filepath.Join(signals, "fail"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.ended(t, 1)
+	awaitRemoval(t, c.printed(t, 3, keep, `echo "$TMPDIR"; exit 3`)) // it fails later, and has no hold
+
+	release()
+	await.True(t, "the hold", func() bool { return c.isRunning(2) })
+	if got := c.printed(t, 4, func(s *wire.StartJob) { s.Lease, s.Hold, s.Devices = 2, 2, onOtherDevice }, `cat "$TMPDIR/file"`); got != "trace" {
+		t.Errorf("the hold has %q, want the file of the failed job", got)
+	}
+}
+
+func TestAJobCreatesTheTMPDIROfItsHostOnlyIfItIsPerUser(t *testing.T) {
+	t.Parallel()
+	for name, wantCreated := range map[string]bool{"tmp": false, "tmp-$USER": true} {
+		c, scratch := newControl(t), shortDir(t)
+		config := testConfig(dataDir(t), c)
+		config.Env = map[string]string{"TMPDIR": filepath.Join(scratch, name)}
+		startAgent(t, config)
+		temp := c.printed(t, 1, nil, `echo "$TMPDIR"`)
+		if created, err := os.ReadDir(scratch); err != nil || (len(created) > 0) != wantCreated || strings.HasPrefix(temp, scratch) != wantCreated {
+			t.Errorf("with %s, TMPDIR is %q and the job has created %v, error %v", name, temp, created, err)
+		}
+	}
+}
+
+func TestAJobStartsInsideALeaseWhoseDirectoryIsUnusable(t *testing.T) {
+	t.Parallel()
+	c := newControl(t)
+	config := testConfig(dataDir(t), c)
+	config.Env = map[string]string{"TMPDIR": shortDir(t)}
+	startAgent(t, config)
+	c.want(1, func(s *wire.StartJob) { s.Kind = model.KindHold })
+	await.True(t, "the hold", func() bool { return c.isRunning(1) })
+	dir := filepath.Dir(c.printed(t, 2, inside(1), `echo "$TMPDIR"`))
+	if err := errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	warning, got, _ := strings.Cut(c.printed(t, 3, inside(1), `echo "${TMPDIR-unset}"`), "\n")
+	if !strings.Contains(warning, dir) || got != "unset" {
+		t.Errorf("got %q and %q, want a warning about %s and no TMPDIR", warning, got, dir)
+	}
+}
+
+func TestAKilledJobNeitherWaitsForItsDirectoryNorLeavesIt(t *testing.T) {
+	t.Parallel()
+	var a *agent
+	startAgentWith(t, testConfig(dataDir(t), newControl(t)), func(d *Deps) { d.shaped = func(shaped *agent) { a = shaped } })
+	killed, kill := context.WithCancel(t.Context())
+	parent, responds, late := shortDir(t), make(chan struct{}), make(chan tempdir.Dir, 1)
+	_, err := a.awaitCreation(nil, killed.Done(), func() (tempdir.Dir, error) {
+		kill()
+		<-responds
+		d, err := a.tempDirs.Create(model.JobRef{Job: 1, Lease: 1}, nil, tempdir.Parent{Path: parent}, "")
+		late <- d
+		return d, err
+	})
+	close(responds)
+	d := <-late
+	if !errors.Is(err, proc.ErrNoResponse) || d.Path == "" {
+		t.Fatalf("got %v and then %v, want an error and then a directory", err, d)
+	}
+	awaitRemoval(t, d.Temp())
+}
+
+func TestAJobIsToldWhyItsDirectoryIsOnAnotherDisk(t *testing.T) {
+	t.Parallel()
+	c, disk := newControl(t), shortDirIn(t, memoryTempDir)
+	startAgent(t, testConfig(dataDir(t), c))
+	long := strings.Repeat("x", 60)
+	job := uint64(0)
+	for parent, told := range map[string]bool{
+		filepath.Join(disk, long):              true,
+		filepath.Join(disk, "rc-0123456789ab"): false,
+		filepath.Join(shortDir(t), long):       false,
+	} {
+		if err := os.Mkdir(parent, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		job++
+		got := c.printed(t, job, func(s *wire.StartJob) { s.Env = map[string]string{hostenv.TempParentEnv: parent} }, "true")
+		if strings.Contains(got, parent) != told || (got != "") != told {
+			t.Errorf("with %s, the job prints %q; want a warning: %v", parent, got, told)
+		}
+	}
+	full := errors.New("/tmp is full")
+	if got := tempWarnings(memoryTempDir, nil, full); len(got) != 1 || !strings.Contains(got[0], full.Error()) {
+		t.Errorf("got %q, want one warning with the error of /tmp", got)
 	}
 }

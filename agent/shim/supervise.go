@@ -132,7 +132,7 @@ func (s *supervisor) supervise(started func()) Result {
 	if err != nil {
 		return startFailed(s.dir, s.order.Spec.OutputStart, hostError{err})
 	}
-	defer s.order.Spec.lockTempDir()()
+	defer s.order.Spec.lockTempDirs()()
 	if s.order.Spec.Kind == model.KindHold {
 		return s.hold(writer, started)
 	}

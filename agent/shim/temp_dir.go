@@ -27,10 +27,21 @@ func (s Spec) tempDirs() []string {
 	return slices.Sorted(maps.Keys(dirs))
 }
 
-// lockTempDir keeps systemd-tmpfiles from removing the old files of a long job, until the call of
-// unlock. The job can run without the lock.
-func (s Spec) lockTempDir() (unlock func()) {
-	dir := hostenv.LeaseDirOf(hostenv.In(s.Env)["TMPDIR"])
+// lockTempDirs keeps systemd-tmpfiles from removing the old files of a long job, until the call of
+// unlock. The job can run without the locks.
+func (s Spec) lockTempDirs() (unlock func()) {
+	var unlocks []func()
+	for _, dir := range s.tempDirs() {
+		unlocks = append(unlocks, lockTempDir(dir))
+	}
+	return func() {
+		for _, unlock := range unlocks {
+			unlock()
+		}
+	}
+}
+
+func lockTempDir(dir string) (unlock func()) {
 	if !strings.HasPrefix(dir, "/tmp/") && !strings.HasPrefix(dir, "/var/tmp/") {
 		return func() {}
 	}

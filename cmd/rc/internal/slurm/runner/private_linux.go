@@ -25,8 +25,9 @@ func newPrivateDir(script []byte) (*privateDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The agent removes the first two with the lease, also after SIGKILL. A container has only the second,
-	// which a script does not delete with its TMPDIR. An image may have no /tmp.
+	// The agent removes TMUX_TMPDIR and the directory above TMPDIR with the lease, also after SIGKILL,
+	// and a script that deletes its TMPDIR affects neither. A container has no TMUX_TMPDIR. /dev/shm is
+	// for an image without /tmp.
 	parents := []string{os.Getenv("TMUX_TMPDIR"), hostenv.LeaseDirOf(os.TempDir()), os.TempDir(), "/dev/shm"}
 	parents = slices.DeleteFunc(parents, func(dir string) bool { return dir == "" })
 	var first error
