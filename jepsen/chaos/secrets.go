@@ -11,8 +11,8 @@ import (
 	"rcd/jepsen/history"
 )
 
-// The secret of the jobs. With this name, sbatch masks it too.
-const secretName, secret = "CHAOS_SECRET", "never-shown-4f1c9a7e"
+// The secret of the jobs. With this name and a random value, it is a token, so sbatch masks it too.
+const secretName, secret = "CHAOS_SECRET", "never-shown-4f1c9a7e5b2d8c3a"
 
 // maskedLine is what readers get of the line with the secret.
 var maskedLine = "secret " + strings.Repeat("*", len(secret))
