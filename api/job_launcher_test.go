@@ -30,7 +30,7 @@ func TestALauncherThatWouldNotConnectTheHostsIsRefused(t *testing.T) {
 		_, err := c.jobSpec(wire.SubmitRequest{
 			Submitter: "ann", Selector: "vram", Command: strings.Fields(test.command), Hosts: test.hosts, Count: test.count,
 		})
-		if (err != nil) != test.refused || test.refused && !strings.Contains(err.Error(), "torchrun") {
+		if (err != nil) != test.refused || (test.refused && !strings.Contains(err.Error(), "torchrun")) {
 			t.Errorf("%s on %d hosts with %d GPUs: %v; want a refusal: %t", test.command, test.hosts, test.count, err, test.refused)
 		}
 	}

@@ -122,13 +122,15 @@ func TestASilentRegistryIsSkippedForAWhile(t *testing.T) {
 			t.Fatalf("image %q, error %v and notice %q, want the host's copy and a notice", image.ID, err, said.String())
 		}
 	}
-	if _, err := c.Obtain(t.Context(), "store:5000/train", "", io.Discard); pulls() != 1 {
+	_, err := c.Obtain(t.Context(), "store:5000/train", "", io.Discard)
+	if pulls() != 1 {
 		t.Errorf("%d pulls and error %v, want one from the other registry", pulls(), err)
 	}
 	if err := os.Chtimes(c.Checks.path("silent docker.io"), time.Time{}, time.Now().Add(-silentPeriod)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Obtain(t.Context(), "lab/train:1", "", io.Discard); pulls() != 2 {
+	_, err = c.Obtain(t.Context(), "lab/train:1", "", io.Discard)
+	if pulls() != 2 {
 		t.Errorf("%d pulls and error %v, want a second one after the period", pulls(), err)
 	}
 }
