@@ -56,7 +56,7 @@ func TestAJobThatFailsOnItsCardGetsACommandForAnother(t *testing.T) {
 	contains(c.MustRC("why", "j-1", "-o", "json"), `"hint": "job j-1 ran out`)
 	_, stderr = c.exits(t, 1, "wait", "j-1")
 	contains(stderr, advice+"\n")
-	startAgent(t, c).must(`again {"job":"j-1","select":"vram>24G,compute_cap>=7.5","resume":true}`, "output", `{"job":"j-1"}`)
+	startAgentAs(t, c, AdminToken).must(`again {"job":"j-1","select":"vram>24G,compute_cap>=7.5","resume":true}`, "output", `{"job":"j-1"}`)
 	_, stderr = c.exits(t, 0, "again", "j-1", "--select", "vram>24G,compute_cap>=7.5", "--resume")
 	contains(stderr, "rc: job j-2 assigned to big:gpu0 (H100, 80G)\n")
 
