@@ -73,7 +73,7 @@ func redirectedFile(stdout *os.File) (name string, isOutput bool) {
 		return "", false
 	}
 	newest := time.Now().Add(-time.Minute) // an older file is not from this command line
-	entries, _ := os.ReadDir(".") // the check is optional
+	entries, _ := os.ReadDir(".")          // the check is optional
 	for _, entry := range entries {
 		if !comparisonRest().MatchString(entry.Name()) {
 			continue
