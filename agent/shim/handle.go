@@ -47,6 +47,7 @@ type Handle struct {
 	longer  time.Duration // guarded by mu; the requested limit, 0 if none
 	since   uptime        // guarded by mu; the requested start of the limit, 0 if none
 	warn    bool          // guarded by mu; see Warn
+	memory  *os.File      // guarded by mu; has the output of a running transfer; else nil
 
 	consumed     int64 // guarded by mu; offset up to which the output was read
 	consumedSent int64 // guarded by mu; value when the sender was last woken
@@ -188,6 +189,7 @@ func (h *Handle) OpenOutput(offset int64) (*spool.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.UseMemory(h.openMemory)
 	if result, err := h.Result(); err == nil {
 		r.Finish(int64(result.OutputLength))
 	}
@@ -243,6 +245,7 @@ func (h *Handle) begin() {
 	h.cancel = cancel
 	h.work.Go(func() {
 		defer cancel()
+		defer h.setMemory(nil)
 		h.run(ctx)
 	})
 	h.work.Go(func() { h.superviseKill(ctx) })
@@ -284,7 +287,10 @@ func (h *Handle) follow(ctx context.Context, conn net.Conn) error {
 	defer func() { _ = conn.Close() }()
 	// A stopped shim never sends a hello, and Close must not wait for it.
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	m, err := receive(conn)
+	m, memory, err := receiveWithFile(conn)
+	if memory != nil {
+		h.setMemory(memory)
+	}
 	if err != nil {
 		return err
 	}

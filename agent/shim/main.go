@@ -203,6 +203,7 @@ func prepare(dir string, log *slog.Logger) (*supervisor, error) {
 	board.status.MaxRuntime = o.Spec.maxRuntime()
 	return &supervisor{
 		dir: dir, order: o, self: self, log: log, listener: listener, dirFile: dirFile, board: board, attached: attached,
+		memory:  transferMemory(o.Spec, log),
 		kills:   make(chan model.Kill),
 		limits:  make(chan extendBody),
 		limit:   limit{Limit: Limit{Max: o.Spec.maxRuntime()}},

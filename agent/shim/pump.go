@@ -37,7 +37,11 @@ type pump struct {
 	lost    func() bool
 	log     *slog.Logger
 
-	maxWindow int64 // see readers.limit
+	maxWindow int64     // see readers.limit
+	transfer  *transfer // nil unless the output passes through memory
+
+	exited atomic.Bool // all processes of the job have ended
+	killed atomic.Bool // a kill was requested
 
 	failing bool      // the last write to the spool failed
 	fullAt  time.Time // when a write last found the disk full
@@ -149,7 +153,7 @@ func (p *pump) run() {
 		}
 		if ready == 0 {
 			p.note(p.backlog.Flush())
-			p.board.grow(p.writer.Length())
+			p.board.grow(p.length())
 			continue
 		}
 		sizes := p.copyReady(fds[0].Revents != 0, fds[1].Revents != 0, room)
@@ -215,7 +219,15 @@ func (p *pump) finishRequested() bool {
 
 // full reports whether the unread output has reached its limit.
 func (p *pump) full() bool {
-	return p.readers != nil && p.writer.Length() >= p.readers.limit(p.maxWindow)
+	return p.readers != nil && p.length() >= p.readers.limit(p.maxWindow)
+}
+
+// length returns the length of the output that readers can get.
+func (p *pump) length() int64 {
+	if p.transfer != nil {
+		return p.transfer.memory.Length()
+	}
+	return p.writer.Length()
 }
 
 // hold sets whether the job is paused, and returns it. Pauses do not count as idle time.
@@ -290,7 +302,7 @@ func (p *pump) write(i int, b []byte) {
 		}
 		p.append(i, p.secrets[i].Next(b))
 	}
-	p.board.grow(p.writer.Length())
+	p.board.grow(p.length())
 }
 
 // remember appends b to p.tail.
@@ -301,22 +313,42 @@ func (p *pump) remember(b []byte) {
 	p.tail = append(p.tail, b[max(len(b)-tailSize, 0):]...)
 }
 
-// store writes output that must not be dropped. While the disk rejects it, the job is paused and
-// cannot end. Output is dropped only if it can never be read.
+// store writes output that must not be dropped. While the disk rejects it, the job is paused. The job
+// can end nevertheless if the rest fits into the backlog. Output is dropped only after a kill, or if it
+// can never be read.
 func (p *pump) store(stream spool.Stream, b []byte) {
 	p.writer.Keep(p.readers.at())
 	for {
-		n, err := p.writer.Offer(stream, b)
+		n, err := p.offer(stream, b)
 		p.note(err)
-		if b = b[n:]; len(b) == 0 {
+		b = b[n:]
+		switch {
+		case len(b) == 0:
 			return
-		}
-		if p.lost() {
+		case p.transfer != nil: // the host is out of memory, and the spool lacks what precedes b
+			if p.exited.Load() && p.killed.Load() {
+				return
+			}
+		case p.lost():
 			_ = p.writer.Append(stream, b)
+			return
+		case p.exited.Load() && (p.killed.Load() || p.backlog.Fits(len(b))):
+			p.note(p.backlog.Append(stream, b))
 			return
 		}
 		time.Sleep(storePause)
 	}
+}
+
+// offer stores as much of b as is possible now, and returns that number of bytes.
+func (p *pump) offer(stream spool.Stream, b []byte) (int, error) {
+	if p.transfer != nil {
+		return p.transfer.offer(stream, b, p.readers.at())
+	}
+	if err := p.backlog.Flush(); err != nil {
+		return 0, err
+	}
+	return p.writer.Offer(stream, b)
 }
 
 // note logs when the spool starts to reject writes and when it accepts them again. A full disk

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"os"
 	"rcd/model"
 	"sync"
 	"time"
@@ -76,6 +77,7 @@ type server struct {
 	log    *slog.Logger
 
 	attached *attachment // nil for a job without input
+	memory   *os.File    // nil unless the output passes through memory
 }
 
 // run accepts connections until the listener is closed. It returns when every agent has received
@@ -121,7 +123,7 @@ func (s *server) serve(conn net.Conn) {
 	})
 	changed, stop := s.board.listen()
 	defer stop()
-	if send(conn, message{Type: typeHello, Hello: &s.hello}) != nil {
+	if sendWithFile(conn, message{Type: typeHello, Hello: &s.hello}, s.memory) != nil {
 		return
 	}
 	ticker := time.NewTicker(keepalive)

@@ -104,6 +104,10 @@ type Spec struct {
 	// Keyboard: the job has a terminal although its output is stored. An earlier shim ignores it, too.
 	Keyboard bool `cbor:"-"`
 
+	// OutputInMemory: the stdout of this copy passes through memory, which an agent must support. An
+	// earlier shim ignores it, and uses the disk.
+	OutputInMemory bool `cbor:"-"`
+
 	// OwnUmask is the submitter's umask if the job runs in the submitter's own account; else "".
 	OwnUmask model.Umask `cbor:"-"`
 }

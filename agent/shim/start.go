@@ -113,6 +113,9 @@ func Start(cfg Config) (*Handle, error) {
 	if status.Phase != Starting {
 		h.status = status
 	}
+	if spec.OutputInMemory {
+		h.status.Output = 0 // readers get it only with the hello, so the next status must wake them
+	}
 	h.begin()
 	return h, nil
 }

@@ -53,6 +53,7 @@ type supervisor struct {
 	limits   chan extendBody // from agents
 	limit    limit
 	attached *attachment // nil for a job without input
+	memory   *os.File    // nil unless the output passes through memory
 	process  processRecord
 	dirFile  *os.File // the open directory, also after a rename
 	usage    usage
@@ -84,7 +85,7 @@ func (s *supervisor) dirDeleted() bool {
 // run supervises the job. When it returns, the result is on disk and was sent to all connected
 // agents.
 func (s *supervisor) run(report *reporter) {
-	srv := &server{board: s.board, kills: s.kills, limits: s.limits, attached: s.attached, hello: helloBody{Version: protocolVersion, Job: s.order.Spec.Job, Shim: s.self, Stops: true}, log: s.log}
+	srv := &server{board: s.board, kills: s.kills, limits: s.limits, attached: s.attached, memory: s.memory, hello: helloBody{Version: protocolVersion, Job: s.order.Spec.Job, Shim: s.self, Stops: true}, log: s.log}
 	served := make(chan struct{})
 	go func() { defer close(served); srv.run(s.listener) }()
 	defer s.watchShutdown()()
@@ -150,6 +151,9 @@ func (s *supervisor) supervise(started func()) Result {
 	} else if !defect.Secret {
 		p.hide(mask.New(s.order.Spec.Masked()))
 	}
+	if s.memory != nil {
+		p.transfer = &transfer{memory: spool.NewMemory(s.memory, writer)}
+	}
 	if s.order.Spec.Keyboard {
 		p.keyboard = s.attached.feeder
 	}
@@ -194,7 +198,8 @@ func (s *supervisor) supervise(started func()) Result {
 	defer s.watchMemory()()
 	result := s.watch(job.id, p, started)
 	job.hangUp()
-	p.finish()
+	s.awaitOutput(p)
+	p.storeTransfer()
 	s.explainFullDisk(&result, p)
 	if err := p.backlog.Finish(filepath.Join(s.dir, tailName+roomSuffix)); err != nil {
 		s.log.Error("failed to store the last output", "err", err)
@@ -208,6 +213,26 @@ func (s *supervisor) supervise(started func()) Result {
 	result.setOutput(s.dir, s.order.Spec.OutputStart, writer.Length(), writer.Digest())
 	result.InputRead = s.attached != nil && !s.order.Spec.Keyboard && s.attached.feeder.hasWritten()
 	return result
+}
+
+// awaitOutput waits until the pump has read the remaining output of a job whose processes have ended.
+// On a full disk that can last until a kill, which drops the output to free the devices.
+func (s *supervisor) awaitOutput(p *pump) {
+	if s.board.now().Killing.Reason != "" { // for example at its time limit
+		p.killed.Store(true)
+	}
+	p.exited.Store(true)
+	finished := make(chan struct{})
+	go func() { defer close(finished); p.finish() }()
+	for {
+		select {
+		case <-finished:
+			return
+		case <-s.kills:
+			p.killed.Store(true)
+		case <-s.limits: // otherwise it would block the next kill
+		}
+	}
 }
 
 // endUnstarted completes the result of a job whose program has not run.

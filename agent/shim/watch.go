@@ -45,6 +45,7 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 	for {
 		select {
 		case kill := <-s.kills:
+			p.killed.Store(true)
 			r.receiveKill(kill)
 		case <-r.stopEnds:
 			r.expire(r.stop)

@@ -12,6 +12,9 @@ import (
 // ReservedSize is the size in bytes of the file that Backlog.Finish needs. It fits a long traceback.
 const ReservedSize = 32 << 10
 
+// backlogLimit is the size of the records that fit into that file.
+const backlogLimit = ReservedSize - segmentHeaderSize
+
 // Backlog appends to a Writer, and keeps the newest output in memory while the disk rejects it. The
 // end of the output usually says why a job failed. It is not safe for concurrent use.
 type Backlog struct {
@@ -25,6 +28,9 @@ func NewBacklog(w *Writer) *Backlog { return &Backlog{writer: w} }
 
 // Waiting reports whether output is in memory. Writer.Length does not include that output.
 func (b *Backlog) Waiting() bool { return len(b.records) > 0 }
+
+// Fits reports whether n more bytes can wait without turning older output into a Gap.
+func (b *Backlog) Fits(n int) bool { return b.size+recordHeaderSize+n <= backlogLimit }
 
 // Append appends p to the output. After an error, p is waiting, and older output may have become a
 // Gap. The Backlog does not retain p.
@@ -40,9 +46,8 @@ func (b *Backlog) Append(stream Stream, p []byte) error {
 		b.records = append(b.records, Record{Stream: stream, MS: ms, Data: bytes.Clone(p)})
 		b.size += recordHeaderSize + len(p)
 	}
-	const limit = ReservedSize - segmentHeaderSize
-	for b.size > limit {
-		b.dropOldest(min(b.size-limit, len(b.records[0].Data)))
+	for b.size > backlogLimit {
+		b.dropOldest(min(b.size-backlogLimit, len(b.records[0].Data)))
 	}
 	return err
 }

@@ -11,5 +11,7 @@
 // a file with the gaps. Each record has a CRC, so that an incomplete record after a crash is
 // detected and removed. The formats are described in format.go and frozen by golden files.
 //
+// The output of a file transfer stays in a Memory until it is read, and only its end reaches the disk.
+//
 // Start with Writer.Append and Reader.Next.
 package spool

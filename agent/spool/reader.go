@@ -42,6 +42,7 @@ type Reader struct {
 	offset int64
 	final  int64 // length of the output if known, or -1
 	cur    *cursor
+	memory memoryReader
 }
 
 // cursor reads the records of one segment in sequence.
@@ -85,6 +86,7 @@ func (r *Reader) Finish(length int64) { r.final = length }
 // Close ends the Reader.
 func (r *Reader) Close() error {
 	r.leave()
+	r.memory.close()
 	return nil
 }
 
@@ -95,6 +97,16 @@ func (r *Reader) Close() error {
 func (r *Reader) Next() (Record, error) {
 	if r.final >= 0 && r.offset >= r.final {
 		return Record{}, io.EOF
+	}
+	r.memory.connect()
+	if r.memory.file != nil {
+		rec, err := r.memory.read(r.offset)
+		if err == nil {
+			r.offset = rec.End()
+		}
+		if !errors.Is(err, ErrNothingYet) || r.final < 0 { // the disk has more only after the end
+			return rec, err
+		}
 	}
 	rec, err := r.read()
 	if err == nil {
