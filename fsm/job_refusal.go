@@ -376,7 +376,8 @@ func (t *txn) setBarred(j *model.Job, atMS int64) {
 // that try. These jobs are pinned to a host, wait for disk space or a file server, or fetch files
 // from another host.
 func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
-	full, reporting := map[string]bool{}, map[string]bool{} // never iterated
+	full := map[string]bool{} // never iterated
+	mounts := &mountCache{reporting: map[string]bool{}}
 	for key := range v.refused.tree.Scan {
 		j := v.jobs.get(key.Number)
 		var pauseMS int64
@@ -384,7 +385,7 @@ func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
 		case v.awaitsRoom(j) && v.mayHaveRoom(j, full):
 			pauseMS = growingPauseMS(j)
 		case v.awaitsFileServer(j):
-			pauseMS = v.fileServerPauseMS(j, reporting)
+			pauseMS = v.fileServerPauseMS(j, mounts)
 		case j.FetchFrom() != "" && j.BoundTo() == "":
 			pauseMS = maxRefusalPauseMS
 		default:

@@ -12,6 +12,15 @@ import (
 // levelFileServers is the feature level from which the rules of this file apply.
 const levelFileServers = 9
 
+// levelResumedSyncs is the feature level from which a copy shortens the pause; see syncPauseMS.
+const levelResumedSyncs = 11
+
+// syncPauseMS is the time from the end of a copy on a host to the next try of its submitter's jobs
+// there. A host refuses a job in the same way after an interrupted rc volume sync, and any copy may have
+// completed that sync. Trying at once would make the jobs look like running ones to rc volume sync, which
+// checks for those after a first copy. The pause also covers a refusal that is reported after the copy.
+const syncPauseMS = 3000
+
 // reportedPauseMS is how long a job waits before it retries a host that still reports an
 // unresponsive file system. Normally the host's report of a recovery ends the wait sooner. The full
 // pause elapses only if the reported file system is not the one that the job needs.
@@ -32,18 +41,58 @@ func (v *View) awaitsFileServer(j *model.Job) bool {
 	return v.meta.Feature >= levelFileServers && j.AwaitsFileServer()
 }
 
-// fileServerPauseMS returns how long a job that awaits a file server waits before it tries again.
-// reporting caches which hosts report an unresponsive file system.
-func (v *View) fileServerPauseMS(j *model.Job, reporting map[string]bool) int64 {
+// mountCache holds what fileServerPauseMS has looked up. Its maps are never iterated.
+type mountCache struct {
+	reporting map[string]bool      // by host: it reports an unresponsive file system
+	copyEnds  map[userOnHost]int64 // see recentCopyEnds; nil until it is needed
+}
+
+type userOnHost struct{ submitter, host string }
+
+// fileServerPauseMS returns how long after its last refusal a job that awaits a file server tries again.
+func (v *View) fileServerPauseMS(j *model.Job, cache *mountCache) int64 {
+	var lastMS int64
 	for _, r := range j.RefusedBy {
-		if _, known := reporting[r.Host]; !known {
-			reporting[r.Host] = len(v.MountFaults(r.Host).Unresponsive) > 0
+		lastMS = max(lastMS, r.UptimeMS)
+	}
+	pauseMS := int64(reportedPauseMS)
+	for _, r := range j.RefusedBy {
+		if r.Cause != model.RefusalNoResponse {
+			continue
 		}
-		if r.Cause == model.RefusalNoResponse && !reporting[r.Host] {
-			return growingPauseMS(j)
+		if _, known := cache.reporting[r.Host]; !known {
+			cache.reporting[r.Host] = len(v.MountFaults(r.Host).Unresponsive) > 0
+		}
+		if !cache.reporting[r.Host] {
+			pauseMS = min(pauseMS, growingPauseMS(j))
+		}
+		if v.meta.Feature < levelResumedSyncs || len(j.Volumes) == 0 {
+			continue
+		}
+		if cache.copyEnds == nil {
+			cache.copyEnds = v.recentCopyEnds()
+		}
+		if endMS, ok := cache.copyEnds[userOnHost{j.Submitter, r.Host}]; ok && endMS+syncPauseMS > r.UptimeMS {
+			pauseMS = min(pauseMS, endMS+syncPauseMS-lastMS)
 		}
 	}
-	return reportedPauseMS
+	return pauseMS
+}
+
+// recentCopyEnds returns the uptime at which each user's last copy on each host has ended, if that was
+// recently. It omits the copies for a job, which never sync a volume.
+func (v *View) recentCopyEnds() map[userOnHost]int64 {
+	ends := map[userOnHost]int64{}
+	for key := range v.transfers.tree.Reverse {
+		if v.UptimeMS()-key.At > recentTransferMS {
+			break
+		}
+		if c := v.jobs.get(key.Number); c.Kind == model.KindCopy && c.Of == 0 {
+			who := userOnHost{c.Submitter, c.Host}
+			ends[who] = max(ends[who], key.At)
+		}
+	}
+	return ends
 }
 
 // noteFileServers tells settleRefused when a file system of a device's host responds again.

@@ -125,3 +125,42 @@ func TestAJobWithAMistypedVolumeDoesNotWaitForTheHostOfItsSource(t *testing.T) {
 		t.Errorf("the reason is %q", reason)
 	}
 }
+
+func TestAJobTriesAgainSecondsAfterItsVolumeMayHaveBeenSynced(t *testing.T) {
+	for name, c := range map[string]struct {
+		level       uint32
+		submitter   string
+		lateRefusal bool
+		want        model.JobState
+	}{
+		"its submitter's copy":     {level: levelResumedSyncs, submitter: "ann", want: model.JobAssigned},
+		"a refusal after the copy": {level: levelResumedSyncs, submitter: "ann", lateRefusal: true, want: model.JobAssigned},
+		"another user's copy":      {level: levelResumedSyncs, submitter: "bob", want: model.JobQueued},
+		"below the level":          {level: levelResumedSyncs - 1, submitter: "ann", want: model.JobQueued},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := withVolumeHosts(beganAt(t, c.level))
+			s := withVolume(synced(), "data", "a")
+			s.Submitter = "ann"
+			j := l.queued(s)
+			if !c.lateRefusal {
+				l.hangs(j)
+				l.sweepAfter(refusalPauseMS / 2)
+			}
+			sync := copying("a:gpu0")
+			sync.Submitter = c.submitter
+			l.ok(exited(l.queued(sync), "i1", 0))
+			if c.lateRefusal {
+				l.hangs(j)
+			}
+			l.sweepAfter(syncPauseMS / 3)
+			l.wantJob(j.Number, model.JobQueued)
+			l.sweepAfter(syncPauseMS)
+			if l.wantJob(j.Number, c.want).State == model.JobAssigned { // one copy causes one try
+				l.hangs(j)
+				l.sweepAfter(2 * syncPauseMS)
+				l.wantJob(j.Number, model.JobQueued)
+			}
+		})
+	}
+}

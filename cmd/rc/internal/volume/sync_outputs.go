@@ -370,9 +370,6 @@ func (y *outputSyncer) applyPaths(ctx context.Context) (synced []failure.SyncedC
 			return synced, err
 		}
 		synced = append(synced, failure.SyncedCopy{Path: y.volume.Path, Host: p.host, Added: p.Added.Count, Replaced: p.Replaced.Count, Deleted: p.Deleted.Count, SentBytes: sent})
-		if p.Interrupted {
-			y.noteWaitingJobs(ctx, y.volume.Volume, p.host)
-		}
 	}
 	commit()
 	store, err := y.state(ctx)

@@ -139,16 +139,6 @@ func (all uses) withServices() uses {
 	return all
 }
 
-// noteWaitingJobs explains why jobs stay queued after an interrupted sync has been completed. The
-// controllers are not notified of the completion, so jobs that the host has refused wait until
-// their retry delay ends.
-func (s *Session) noteWaitingJobs(ctx context.Context, v model.Volume, host string) {
-	all, _ := s.usesOf(ctx, v) // the sync has succeeded anyway
-	if waiting := all.inState(wire.UseQueued, wire.UseRequeued).on([]string{host}); len(waiting) > 0 {
-		s.Note(fmt.Sprintf("queued jobs that found the sync interrupted can take up to 10 minutes to try %s again: %s", host, s.nameUses(waiting)))
-	}
-}
-
 // deletionInUseError returns the error for an attempt to delete a volume that u, a job or service,
 // still refers to.
 func (s *Session) deletionInUseError(u wire.VolumeUser) error {
