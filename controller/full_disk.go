@@ -15,15 +15,19 @@ import (
 	"rcd/wire"
 )
 
-// refuseOnFullDisk returns a rejection if the disk is full and cmd is a new request that queues a
-// job, or sets or starts a service. Otherwise it returns the zero Result. Rejecting cmd before it
+// refuseOnFullDisk returns a rejection if the disk is full and cmd is a new request that
+// fullDiskRefusal rejects. Otherwise it returns the zero Result. Rejecting cmd before it
 // reaches the Raft log saves the remaining space for kills, deletions and host reports.
 func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 	if !c.node.DiskFull() {
 		return command.Result{}
 	}
 	decoded, err := command.Decode(cmd)
-	if err != nil || !addsWork(decoded.Body) {
+	if err != nil {
+		return command.Result{}
+	}
+	message := c.fullDiskRefusal(decoded.Body, c.node.ReserveHalfUsed())
+	if message == "" {
 		return command.Result{}
 	}
 	view := c.machine.View()
@@ -32,7 +36,27 @@ func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 			return command.Result{}
 		}
 	}
-	return command.Result{Code: wire.CodeDiskFull, Message: c.fullDiskTextFor(submitterOf(decoded.Body))}
+	return command.Result{Code: wire.CodeDiskFull, Message: message}
+}
+
+// fullDiskRefusal returns why a controller with a full disk rejects a command, or "" if it accepts it.
+// rc fetch --watch submits transfers without end, so those of a job's files get only the first half of the
+// reserved space. Other transfers are always accepted, because rc volume clear is one.
+func (c *Controller) fullDiskRefusal(body any, reserveHalfUsed bool) string {
+	switch {
+	case addsWork(body):
+		return c.fullDiskTextFor(submitterOf(body))
+	case reserveHalfUsed && copiesJobFiles(body):
+		return fmt.Sprintf("controller %s has stopped transfers of job files, because the disk of %s is full; "+
+			"free space with rc files --delete or rc volume clear, or download with rc cp HOST:PATH", c.config.NodeID, c.config.DataDir)
+	}
+	return ""
+}
+
+// copiesJobFiles reports whether a command starts a transfer of a job's files.
+func copiesJobFiles(body any) bool {
+	b, ok := body.(*command.JobEnqueue)
+	return ok && slices.ContainsFunc(b.Jobs, func(j model.JobSpec) bool { return j.Kind == model.KindCopy && j.Of != 0 })
 }
 
 // addsWork reports whether a command queues a job. File transfer jobs do not count, because users

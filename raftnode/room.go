@@ -127,7 +127,7 @@ func (r *reserve) keep() error {
 
 // leavesLastBytes reports whether to postpone extending the reserve because the disk is almost
 // full. left is the reserve's current size, and wanted is its target size. On a full disk, the
-// agent frees a little space to run rc volume clear, and the reserve must not take that space. If
+// agent frees a little space for rc volume commands, and the reserve must not take that space. If
 // free is 0, extending is still worth a try, since root may be able to use reserved blocks.
 func leavesLastBytes(free, left, wanted int64) bool {
 	return free > 0 && free < 2*lowDiskBytes && left >= wanted/2
@@ -203,6 +203,9 @@ func (n *Node) DiskFull() bool {
 	}
 	return !n.store.reserve.writable.Load()
 }
+
+// ReserveHalfUsed reports whether a full disk has made the Raft log use half of its preallocated space.
+func (n *Node) ReserveHalfUsed() bool { return n.store.reserve.halfUsed.Load() }
 
 // DiskID returns an identifier (room.Disk.ID) of the disk that stores the Raft log, or "" before
 // the first write.
