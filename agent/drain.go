@@ -48,7 +48,7 @@ func killJobs(ctx context.Context, dataDir string, kill model.Kill, logger *slog
 	if err != nil {
 		return fmt.Errorf("find data directory: %w", err)
 	}
-	entries, err := os.ReadDir(filepath.Join(dataDir, jobsDir))
+	dirs, err := recordDirs(dataDir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -59,11 +59,10 @@ func killJobs(ctx context.Context, dataDir string, kill model.Kill, logger *slog
 	var mu sync.Mutex // guards errs
 	var errs []error
 	slots := make(chan struct{}, maxDrains)
-	for _, e := range entries {
-		if _, ok := parseKey(e.Name()); !ok {
+	for _, dir := range dirs {
+		if _, ok := parseKey(filepath.Base(dir)); !ok {
 			continue
 		}
-		dir := filepath.Join(dataDir, jobsDir, e.Name())
 		slots <- struct{}{}
 		wait.Go(func() {
 			defer func() { <-slots }()

@@ -5,8 +5,10 @@ import (
 	"context"
 	"maps"
 	"net"
+	"os"
 	"time"
 
+	"rcd/agent/config"
 	"rcd/agent/internal/workdir"
 	"rcd/internal/room"
 	"rcd/model"
@@ -18,7 +20,13 @@ import (
 
 // attachResultsPipe creates the pipe for the result listing and passes its path to a copy job.
 func (a *agent) attachResultsPipe(j *job, start *wire.StartJob, w workdir.Job) {
-	pipe, err := a.files.ResultsPipe(w, j.job)
+	var err error
+	pipe := a.memoryPipe(j)
+	if pipe != "" {
+		err = workdir.ResultsPipeAt(pipe, w)
+	} else {
+		pipe, err = a.files.ResultsPipe(w, j.job)
+	}
 	if err != nil {
 		a.log.Warn("a copy cannot list the results of its job", "job", j.job, "err", err) // it may only transfer files
 		return
@@ -35,8 +43,22 @@ func (a *agent) serveResults(j *job) {
 	a.wait.Go(func() {
 		ctx, cancel := a.contextOf(j)
 		defer cancel()
+		if pipe := a.memoryPipe(j); pipe != "" {
+			spec := j.handle.Spec()
+			w := a.workdirOf(&spec.StartJob, config.Account{User: spec.User})
+			w.Number = j.filesOf // a shim does not store it
+			a.files.ServeResultsAt(ctx, pipe, a.files.Path(w), a.keepDirectories())
+			return
+		}
 		a.files.ServeResults(ctx, j.filesOf, j.job, a.keepDirectories())
 	})
+}
+
+// removeResultsPipe deletes the pipe of an ended copy from memory. Package workdir deletes those on disk.
+func (a *agent) removeResultsPipe(j *job) {
+	if pipe := a.memoryPipe(j); pipe != "" {
+		_ = os.Remove(pipe) // it may have been read, or never created
+	}
 }
 
 // keepDirectories returns how long the host keeps results.

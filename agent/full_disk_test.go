@@ -12,6 +12,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/state"
 	"rcd/internal/await"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -92,5 +93,24 @@ func TestAnAgentStartsOnAFullDisk(t *testing.T) {
 	executableFile(t, filepath.Join(config.DataDir, "go"), "")
 	if o := c.outcome(t, 1); o.ExitCode == nil || *o.ExitCode != 7 {
 		t.Errorf("outcome %+v", o)
+	}
+}
+
+func TestAJobCanBeKilledBeforeItsStartOnAFullDisk(t *testing.T) {
+	config := testConfig(t.TempDir(), newControl(t))
+	if err := unix.Mount("tmpfs", config.DataDir, "tmpfs", 0, "size=1m"); err != nil {
+		t.Skip("no small disk can be mounted here: ", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(config.DataDir, unix.MNT_DETACH) })
+	a := newTestAgent(t, config)
+	fill(t, config.DataDir)
+	start := order(wire.OrderStart, 1, 5, "true")
+	kill := start
+	kill.Kind = wire.OrderKill
+	if ack := a.Order(t.Context(), kill); ack.Code != "" {
+		t.Fatalf("ack %+v", ack)
+	}
+	if o := a.awaitOutcome(t, key{1, 5}); o.End != model.EndKilled || a.state.Begun("gpu0") != 5 {
+		t.Errorf("outcome %+v with the fence at %d, want a kill and 5", o, a.state.Begun("gpu0"))
 	}
 }

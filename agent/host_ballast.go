@@ -11,8 +11,9 @@ import (
 	"rcd/wire"
 )
 
-// A volume can fill the disk, and the agent never evicts it. rc volume clear runs as a copy, which
-// needs a little space for its records. So the agent keeps ballast files that it can delete for that.
+// A volume can fill the disk, and the agent never evicts it. rc volume move must then write a marker
+// there, and a host without a tmpfs also the records of its copies (job_memory.go). So the agent keeps
+// ballast files that it can delete for that.
 // Errors are ignored: without ballast, the copy reports the full disk.
 
 // The ballast has enough bytes and inodes for the records of several copies.

@@ -1,10 +1,13 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"rcd/agent/record"
 )
@@ -152,6 +155,8 @@ func (f Fence) Raised(devices []string, c Claim) Fence {
 type beginning struct {
 	devices []string
 	claim   Claim
+	// despiteFullDisk: the claim begins even if the disk has no room for the fence.
+	despiteFullDisk bool
 
 	done    chan struct{} // closed when the following fields are set
 	verdict Verdict
@@ -162,7 +167,20 @@ type beginning struct {
 // FenceOpen and no error only this caller may start it. Concurrent calls share a write, and other
 // methods see a claim only when it is on disk.
 func (s *Store) Begin(devices []string, c Claim) (Verdict, error) {
-	b := &beginning{devices: devices, claim: c, done: make(chan struct{})}
+	return s.begin(&beginning{devices: devices, claim: c})
+}
+
+// BeginDespiteFullDisk is Begin that also succeeds on a full disk. The claim is then written with the
+// next change, and is lost if this process ends first.
+func (s *Store) BeginDespiteFullDisk(devices []string, c Claim) (Verdict, error) {
+	return s.begin(&beginning{devices: devices, claim: c, despiteFullDisk: true})
+}
+
+// IsDiskFull reports whether a write has failed for lack of space, inodes or quota.
+func IsDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+
+func (s *Store) begin(b *beginning) (Verdict, error) {
+	b.done = make(chan struct{})
 	s.mu.Lock()
 	s.waiting = append(s.waiting, b)
 	s.mu.Unlock()
@@ -198,12 +216,26 @@ func (s *Store) beginWaiting() {
 		}
 	}
 	for _, b := range calls {
-		// A claim that was not written has not begun, so it is no reason to refuse another one.
-		if err != nil && before.Check(b.devices, b.claim) == FenceOpen {
+		switch {
+		case b.despiteFullDisk && IsDiskFull(err):
+			b.verdict = s.beginInMemory(b)
+		case err != nil && before.Check(b.devices, b.claim) == FenceOpen:
+			// A claim that was not written has not begun, so it is no reason to refuse another one.
 			b.verdict, b.err = FenceOpen, err
 		}
 		close(b.done)
 	}
+}
+
+// beginInMemory executes a call without a write. The caller holds writing.
+func (s *Store) beginInMemory(b *beginning) Verdict {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	verdict := s.fence.Check(b.devices, b.claim)
+	if verdict == FenceOpen {
+		s.fence = s.fence.Raised(b.devices, b.claim)
+	}
+	return verdict
 }
 
 // lockFence acquires writing and mu.

@@ -17,8 +17,8 @@ import (
 	"rcd/model"
 )
 
-// A copy job reads the result listing from a named pipe beside the directory. A pipe works on a
-// full disk, and the directory is walked only if the pipe is opened.
+// A copy job reads the result listing from a named pipe beside the directory. A pipe needs no
+// data blocks, and the directory is walked only if the pipe is opened.
 
 const (
 	// pipePrefix, followed by a copy job's ID, names that job's pipe.
@@ -34,6 +34,10 @@ func (d *Dirs) ResultsPipe(j Job, copy uint64) (string, error) {
 	return pipe, makePipe(pipe, j)
 }
 
+// ResultsPipeAt is like ResultsPipe for a disk that has no room even for a pipe. Only the agent may
+// write to the directory of pipe. The caller removes a pipe that is never read.
+func ResultsPipeAt(pipe string, j Job) error { return makePipe(pipe, j) }
+
 func makePipe(pipe string, j Job) error {
 	if err := unix.Mkfifo(pipe, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return &fs.PathError{Op: "create the pipe", Path: pipe, Err: err}
@@ -46,31 +50,34 @@ func makePipe(pipe string, j Job) error {
 // resultlist.Write.
 func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, retention time.Duration) {
 	for _, root := range d.Roots() {
-		pipe := filepath.Join(root, pipePrefix+model.JobID(copy))
-		out, err := awaitReader(ctx, pipe)
-		if err != nil {
-			continue
-		}
-		stop := context.AfterFunc(ctx, func() { _ = out.Close() })
-		dir := filepath.Join(root, model.JobID(number))
-		o := readOrigin(dir)
-		listed := Selection{Paths: o.resultPaths()}
-		if o.KeepsAll {
-			listed.Part = model.PartAll
-		}
-		// An error needs no handling: the reader has either left or will detect the truncated
-		// listing.
-		_ = resultlist.Write(out, func(yield func(bundle.Entry, error) bool) {
-			for f, err := range d.results(ctx, dir, listed) {
-				if !yield(f.Entry, explainListing(err)) {
-					return
-				}
-			}
-		}, retention, deletionsOf(dir)...)
-		stop()
-		_ = out.Close()
-		_ = os.Remove(pipe) // Sweep retries after a failure
+		d.ServeResultsAt(ctx, filepath.Join(root, pipePrefix+model.JobID(copy)), filepath.Join(root, model.JobID(number)), retention)
 	}
+}
+
+// ServeResultsAt is like ServeResults for the directory dir and a pipe from ResultsPipeAt.
+func (d *Dirs) ServeResultsAt(ctx context.Context, pipe, dir string, retention time.Duration) {
+	out, err := awaitReader(ctx, pipe)
+	if err != nil {
+		return
+	}
+	stop := context.AfterFunc(ctx, func() { _ = out.Close() })
+	o := readOrigin(dir)
+	listed := Selection{Paths: o.resultPaths()}
+	if o.KeepsAll {
+		listed.Part = model.PartAll
+	}
+	// An error needs no handling: the reader has either left or will detect the truncated
+	// listing.
+	_ = resultlist.Write(out, func(yield func(bundle.Entry, error) bool) {
+		for f, err := range d.results(ctx, dir, listed) {
+			if !yield(f.Entry, explainListing(err)) {
+				return
+			}
+		}
+	}, retention, deletionsOf(dir)...)
+	stop()
+	_ = out.Close()
+	_ = os.Remove(pipe) // Sweep retries after a failure
 }
 
 // awaitReader waits until a pipe has a reader, and opens it for writing.
