@@ -17,8 +17,8 @@ const levelResumedSyncs = 11
 
 // syncPauseMS is the time from the end of a copy on a host to the next try of its submitter's jobs
 // there. A host refuses a job in the same way after an interrupted rc volume sync, and any copy may have
-// completed that sync. Trying at once would make the jobs look like running ones to rc volume sync, which
-// checks for those after a first copy. The pause also covers a refusal that is reported after the copy.
+// completed that sync. An early try is harmless: while the host keeps a job from starting, the job is only
+// assigned, so rc volume sync counts it as queued. The pause covers a refusal reported after the copy.
 const syncPauseMS = 3000
 
 // reportedPauseMS is how long a job waits before it retries a host that still reports an
