@@ -327,6 +327,7 @@ func (p *pump) store(stream spool.Stream, b []byte) {
 			return
 		case p.transfer != nil: // the host is out of memory, and the spool lacks what precedes b
 			if p.exited.Load() && p.killed.Load() {
+				p.transfer.memory.Lose(len(b))
 				return
 			}
 		case p.lost():

@@ -21,6 +21,7 @@ type Memory struct {
 	file   *os.File
 	writer *Writer // its length is the offset of the first byte in memory
 	length int64
+	lost   int64 // the number of bytes that are missing after length
 	buf    []byte
 }
 
@@ -44,10 +45,17 @@ func (m *Memory) Length() int64 { return m.length }
 
 // Offer is like Writer.Offer for stdout.
 func (m *Memory) Offer(p []byte) (int, error) {
+	if m.lost > 0 {
+		m.Lose(len(p))
+		return len(p), nil
+	}
 	n, err := m.file.WriteAt(p, memoryHeader+m.length)
 	m.length += int64(n)
 	return n, err
 }
+
+// Lose gives up on n bytes that Offer has rejected. They and all later output become a Gap in Finish.
+func (m *Memory) Lose(n int) { m.lost += int64(n) }
 
 // Release frees the output before an offset. After an error, the next call frees it.
 func (m *Memory) Release(offset int64) error {
@@ -80,6 +88,12 @@ func (m *Memory) drop(offset int64) error {
 // Finish appends the output from an offset on to b, the Backlog of the Writer, for Readers that come
 // after the end of this process. Those that have the file can still read all that was not released.
 func (m *Memory) Finish(from int64, b *Backlog) error {
+	if m.lost > 0 { // the output is incomplete, so the rest is not worth storing
+		err := m.drop(m.length)
+		m.writer.miss(m.writer.length, m.length+m.lost, CauseWrite)
+		m.writer.leap(m.length + m.lost)
+		return err
+	}
 	if err := m.drop(min(from, m.length)); err != nil {
 		return err
 	}
