@@ -323,7 +323,7 @@ func (a *agent) adoptTempDirs() {
 func (a *agent) removeAfterLease(d tempdir.Dir, u *proc.User, mayBeKept bool) {
 	if !a.awaitNoJob(func(j *job) bool {
 		awaitsLeader := mayBeKept && j.key == key{d.Job, d.Lease} // it is listed until the leader has the outcome
-		return awaitsLeader || j.lease == d.Lease && j.outcome == nil
+		return awaitsLeader || (j.lease == d.Lease && j.outcome == nil)
 	}) {
 		return
 	}
