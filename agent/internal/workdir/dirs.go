@@ -47,6 +47,8 @@ type Config struct {
 	// InUse reports whether an active job or copy job is using this job's directory. It must return
 	// true before the job is passed to any Dirs method, and must not call Dirs itself.
 	InUse func(job uint64) bool
+	// Runs, if set, is like InUse, but ignores copy jobs.
+	Runs func(job uint64) bool
 	// Unacked, if set, reports whether a job that used the directory has ended without the leader
 	// acknowledging it yet.
 	Unacked func(job uint64) bool
@@ -121,6 +123,9 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	if config.LeaderSilence == nil {
 		config.LeaderSilence = func() time.Duration { return 0 }
 	}
+	if config.Runs == nil {
+		config.Runs = config.InUse
+	}
 	if config.Unacked == nil {
 		config.Unacked = func(uint64) bool { return false }
 	}
@@ -175,7 +180,8 @@ type Job struct {
 	User      *unpack.Owner // nil means the agent's user
 	Groups    []uint32      // the supplementary groups of User
 	Serves    bool          // the job belongs to a service; used only by Describe
-	Submitter string        // used only by Describe
+	Submitter string
+	Pinned    bool          // the job cannot run on another host, so Paused does not apply to it
 	Mirror    *model.Mirror // nil without --mirror
 	Claim     Claim
 	// MountPoints are the paths in the directory at which the job sees volumes.

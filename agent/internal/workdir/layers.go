@@ -206,6 +206,10 @@ func fileLayer(name, content string) (unpack.Layer, error) {
 
 // reserve reserves space for the directory, and then fills the cache if that has room too.
 func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
+	root := filepath.Dir(dir)
+	if !p.job.Pinned && slices.Contains(p.dirs.Paused(ctx, root), p.job.Submitter) {
+		return ErrKept
+	}
 	if err := p.cleanStage(); err != nil {
 		return err
 	}
@@ -215,7 +219,6 @@ func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
 	}
 	// If space allows, retain the outdated directory in case the source host is lost during the
 	// fetch.
-	root := filepath.Dir(dir)
 	if disk, err := p.dirs.disk(root); err != nil || !p.served || !disk.Free.Covers(need.Plus(disk.HostReserve())) {
 		p.removeOutdated(ctx, dir, now)
 	}

@@ -96,9 +96,9 @@ func (r *relief) short(goal room.Space) bool {
 }
 
 // reclaimable returns how much of a directory can be deleted without losing results.
-func (r *relief) reclaimable(ctx context.Context, e entry) room.Space {
-	switch u := r.measure(ctx, e); {
-	case u.unstarted, u.isRedundant(), u.results.Files == 0, r.isReplaced(e.path), isFetched(e):
+func (d *Dirs) reclaimable(ctx context.Context, e entry) room.Space {
+	switch u := d.measure(ctx, e); {
+	case u.unstarted, u.isRedundant(), u.results.Files == 0, d.isReplaced(e.path), isFetched(e):
 		return u.total
 	case u.inputs:
 		return u.total.Minus(u.results)

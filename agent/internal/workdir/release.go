@@ -23,9 +23,9 @@ const (
 	releasePause = time.Minute
 )
 
-// release asks the cluster for permission to delete a directory's uploaded results. The caller
+// notifyRemoval asks the cluster for permission to delete a directory's uploaded results. The caller
 // holds d.removing, which is unlocked during the request.
-func (d *Dirs) release(ctx context.Context, e entry) error {
+func (d *Dirs) notifyRemoval(ctx context.Context, e entry) error {
 	mark, o := d.readMark(e.path), readOrigin(e.path)
 	if mark.Stamps == "" {
 		return ErrNotStored
@@ -48,7 +48,7 @@ func (r *relief) confirm(ctx context.Context, e entry) error {
 	if r.outage != nil {
 		return r.outage
 	}
-	err := r.release(ctx, e)
+	err := r.notifyRemoval(ctx, e)
 	if errors.Is(err, context.DeadlineExceeded) {
 		r.outage = err
 	}

@@ -66,12 +66,14 @@ func (o *origin) groups() (ids []uint32) {
 
 // usage describes a directory's disk usage, and how much of it can be evicted.
 type usage struct {
-	total     room.Space
-	work      Selection  // selects everything that the job wrote
-	results   room.Space // the space used by those files
-	inputs    bool       // strip would delete something
-	unstarted bool       // files were copied, but the job never started
-	stored    bool       // all results were uploaded
+	total   room.Space
+	work    Selection  // selects everything that the job wrote
+	results room.Space // the space used by those files
+	// written describes those files, and selected the ones among them that --results selects.
+	written, selected summary
+	inputs            bool // strip would delete something
+	unstarted         bool // files were copied, but the job never started
+	stored            bool // all results were uploaded
 
 	// unconfirmed is when a release request last failed. releaseDenied means that it failed with
 	// ErrNotStored, rather than going unanswered.
@@ -102,8 +104,12 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 	now.total, now.work = sizeBelow(ctx, e.path), o.allWork()
 	now.stored, now.unstarted = d.isStored(ctx, e.path, now.work.Part), o.Unstarted
 	var err error
-	if now.results, err = d.sizeOfResults(ctx, e.path, now.work); err != nil { // assume that everything is a result
+	if now.written, now.results, err = d.summarize(ctx, e.path, now.work); err != nil { // assume that everything is a result
 		now.results = now.total
+	}
+	now.selected = now.written
+	if paths := o.resultPaths(); paths != nil {
+		now.selected, _, _ = d.summarize(ctx, e.path, Selection{Paths: paths}) // the zero value keeps the directory
 	}
 	now.inputs = now.total.Files > now.results.Files
 	if ctx.Err() == nil {
@@ -156,17 +162,31 @@ func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
 	return sum
 }
 
-func (d *Dirs) sizeOfResults(ctx context.Context, dir string, work Selection) (sum room.Space, _ error) {
+// summary describes a selection of a directory's results. The zero value stands for results that
+// cannot be listed.
+type summary struct {
+	stamps string // as in Version
+	files  int    // excludes directories
+	empty  bool   // files is known to be 0
+}
+
+// summarize lists the results that s selects, and returns the space that they use too.
+func (d *Dirs) summarize(ctx context.Context, dir string, s Selection) (sum summary, size room.Space, err error) {
 	seen := links{}
-	for f, err := range d.results(ctx, dir, work) {
-		if err != nil {
-			return sum, err
+	sum.stamps, err = hashStamps(mapFiles(d.results(ctx, dir, s), func(f *file) error {
+		if f.Type != bundle.Dir {
+			sum.files++
 		}
 		if info, err := os.Lstat(filepath.Join(dir, string(f.Path))); err == nil {
-			sum = sum.Plus(seen.sizeOf(info))
+			size = size.Plus(seen.sizeOf(info))
 		}
+		return nil
+	}))
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return summary{}, room.Space{}, err
 	}
-	return sum, nil
+	sum.empty = sum.files == 0
+	return sum, size, nil
 }
 
 // strip deletes all but the results in a directory, unless it is needed. The caller holds

@@ -1,0 +1,175 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"rcd/internal/room"
+)
+
+// Cleanup never frees the space of results that nobody has fetched. When they fill a disk, the jobs
+// of the users who own them wait instead.
+
+// ErrKept means that a job can start once unfetched results are fetched or deleted.
+var ErrKept = errors.New("unfetched results fill its disk; to list them, run: rc files --unfetched")
+
+// Unfetched is a directory with files that a finished job wrote, and that nobody has fetched.
+type Unfetched struct {
+	Directory uint64 // the job number in the directory's name
+	// Table, Job and Lease identify the last attempt that ran in the directory. The table can be
+	// another cluster's. Older agents recorded none.
+	Table
+	Job, Lease uint64
+	Owner      string // the key of the job's owner, if it was recorded
+	// Submitter is the user against whom Size counts. It is empty if none was recorded, or if the
+	// job ran in another cluster.
+	Submitter string
+	Root      string // one of Dirs.Roots
+	SetAside  bool   // a later job or attempt has taken the directory's name
+	Needed    bool   // a job or a transfer still needs the directory, so Dirs.Delete refuses
+	// OnlyRest means that all the unfetched files are outside the job's --results, so they expire.
+	OnlyRest bool
+	Size     room.Space // excludes what cleanup can free
+	Ended    time.Time  // use it with time.Since, which ignores jumps of the clock
+}
+
+// Unfetched lists the directories that count against their users in Paused, oldest first. It writes
+// nothing and does not wait for cleanup. It can take long to measure a directory for the first time.
+func (d *Dirs) Unfetched(ctx context.Context) []Unfetched {
+	roots := d.Roots()
+	all, _ := d.survey(ctx, roots[:])
+	return all
+}
+
+// survey returns the unfetched directories in roots, oldest first, and the space that cleanup can
+// free in job directories.
+func (d *Dirs) survey(ctx context.Context, roots []string) (all []Unfetched, spare room.Space) {
+	cluster := d.Table().Cluster
+	for _, root := range roots {
+		for _, e := range d.list(root) {
+			if ctx.Err() != nil || d.Runs(e.job) {
+				continue
+			}
+			o, settling, needed := readOrigin(e.path), d.isSettling(e), d.needed(e)
+			if needed && o.Retries && !d.InUse(e.job) { // a job that will run again has no results yet
+				continue
+			}
+			u, reclaimable := d.measure(ctx, e), d.reclaimable(ctx, e)
+			if !needed || settling {
+				spare = spare.Plus(reclaimable)
+			}
+			state := d.stateOf(e, u)
+			if state < restUnfetched {
+				continue
+			}
+			run := o.runIn(e.path)
+			if cmp.Or(o.Cluster, cluster) != cluster {
+				o.Submitter = ""
+			}
+			all = append(all, Unfetched{
+				Directory: numberOf(e.path), Table: Table{o.Cluster, run.Generation}, Job: run.Job, Lease: run.Lease,
+				Owner: o.Owner, Submitter: o.Submitter, Root: root, SetAside: e.job == 0, Needed: needed,
+				OnlyRest: state == restUnfetched, Size: u.total.Minus(reclaimable), Ended: e.ended,
+			})
+		}
+	}
+	slices.SortFunc(all, func(a, b Unfetched) int { return cmp.Or(a.Ended.Compare(b.Ended), cmp.Compare(a.Job, b.Job)) })
+	return all, spare
+}
+
+// rootsOn returns the roots that are on a disk.
+func (d *Dirs) rootsOn(disk room.Disk) []string {
+	roots := d.Roots()
+	return slices.DeleteFunc(roots[:], func(root string) bool { return !d.isOn(disk, root) })
+}
+
+func (d *Dirs) isOn(disk room.Disk, dir string) bool {
+	other, err := d.Stat(dir)
+	return err == nil && other.Device == disk.Device
+}
+
+// Paused returns the users whose new jobs must not bring files to root's disk, in sorted order. If
+// the disk is low although replaceable data counts as free, these are the users whose unfetched
+// results exceed the free space. Paused is cheap while there is room.
+func (d *Dirs) Paused(ctx context.Context, root string) []string {
+	disk, err := d.Stat(root)
+	if err != nil || !disk.IsLow() {
+		return nil
+	}
+	all, free := d.surveyDisk(ctx, disk)
+	if free.Covers(disk.Comfortable()) {
+		return nil
+	}
+	kept := map[string]room.Space{}
+	for _, u := range all {
+		kept[u.Submitter] = kept[u.Submitter].Plus(u.Size)
+	}
+	maps.DeleteFunc(kept, func(user string, size room.Space) bool { return user == "" || free.Covers(size) })
+	return slices.Sorted(maps.Keys(kept))
+}
+
+// surveyDisk returns the unfetched directories on a disk, and the space that would be free without
+// replaceable data.
+func (d *Dirs) surveyDisk(ctx context.Context, disk room.Disk) (all []Unfetched, free room.Space) {
+	all, free = d.survey(ctx, d.rootsOn(disk))
+	if d.isOn(disk, d.cacheDir()) {
+		free.Bytes += d.cache.Usage().Bytes
+	}
+	if now, err := d.Stat(disk.Dir); err == nil { // cleanup may have run during the survey
+		disk = now
+	}
+	return all, free.Plus(disk.Free)
+}
+
+// explainFull returns ErrKept instead of a *room.FullError if the files would fit once the unfetched
+// results are gone.
+func (d *Dirs) explainFull(ctx context.Context, err error) error {
+	full, ok := errors.AsType[*room.FullError](err)
+	if !ok {
+		return err
+	}
+	all, free := d.surveyDisk(ctx, full.Disk)
+	for _, u := range all {
+		free = free.Plus(u.Size)
+	}
+	if len(all) > 0 && free.Covers(full.Need.Plus(full.Disk.Reserve())) {
+		return ErrKept
+	}
+	return err
+}
+
+// state says what would be lost with a directory. The values are ordered by that loss.
+type state uint8
+
+const (
+	noResults     state = iota // the job wrote no file, or never started
+	replaced                   // a later attempt has received the files
+	fetched                    // the owner has downloaded everything that the job wrote
+	restUnfetched              // only files outside --results have not been downloaded
+	unfetched
+)
+
+// stateOf returns the state of a directory with the usage u. An upload to the controllers does not
+// affect it, because they may evict their copy.
+func (d *Dirs) stateOf(e entry, u usage) state {
+	switch mark := readOrigin(e.path).Fetched; {
+	case u.unstarted, u.written.empty:
+		return noResults
+	case d.isReplaced(e.path):
+		return replaced
+	case mark != "" && mark == u.written.stamps:
+		return fetched
+	case u.selected.empty:
+		return restUnfetched
+	case mark != "" && mark == u.selected.stamps:
+		if u.selected.files == u.written.files {
+			return fetched
+		}
+		return restUnfetched
+	}
+	return unfetched
+}
