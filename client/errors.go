@@ -66,6 +66,8 @@ type APIError struct {
 	RequestID string
 	// Replaying is true if the cause is a controller that is replaying its Raft log.
 	Replaying bool
+	// UserPaused is true if a no-wait job got no device because of its submitter's unfetched results.
+	UserPaused bool
 }
 
 // Error returns "code: message".

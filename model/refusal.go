@@ -21,10 +21,13 @@ const (
 	RefusalDirectory Refusal = 4
 	// RefusalNoResponse means that a file system that the job needs does not respond.
 	RefusalNoResponse Refusal = 5
+	// RefusalUnfetched means that the job can start once unfetched results on the host are fetched
+	// or deleted.
+	RefusalUnfetched Refusal = 6
 )
 
-// String returns the code in the API: no_room, no_account, engine, no_directory, no_response or other;
-// "" for RefusalNone.
+// String returns the code in the API: no_room, no_account, engine, no_directory, no_response,
+// unfetched_results or other; "" for RefusalNone.
 func (r Refusal) String() string {
 	switch r {
 	case RefusalNone:
@@ -39,13 +42,16 @@ func (r Refusal) String() string {
 		return "no_directory"
 	case RefusalNoResponse:
 		return "no_response"
+	case RefusalUnfetched:
+		return "unfetched_results"
 	}
 	return "other"
 }
 
 // MaxRefusals is how many hosts can report that a local problem keeps them from starting a job
 // (Job.RefusedBy) before the job fails. A job does not fail at this limit if it needs results that
-// only one host has (Work.BoundTo), or if it is waiting for an unresponsive file server.
+// only one host has (Work.BoundTo), or if it is waiting for an unresponsive file server or for
+// unfetched results to be fetched or deleted.
 const MaxRefusals = 10
 
 // HostRefusal records that one host could not start a job, and why.

@@ -82,8 +82,8 @@ type Work struct {
 	// EvictedAtMS is when the controllers deleted the last copy of the results to free space, or 0
 	// if they have not.
 	EvictedAtMS int64 `cbor:"510,keyasint,omitempty"`
-	// LastResort is set if no host had disk space for the job. Its next host may then delete old
-	// results even if no other copy exists.
+	// LastResort is set, only below feature level 11, once a job that no host had disk space for has
+	// been given a second try. It exists so that old Raft logs replay identically.
 	LastResort bool `cbor:"511,keyasint,omitempty"`
 
 	// The following fields are set only from feature level 6 on.

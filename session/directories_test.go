@@ -133,28 +133,6 @@ func TestAnOrderNamesTheDirectoryAndHowToFillIt(t *testing.T) {
 	}
 }
 
-func TestLastResortOnOneRankAppliesToAllRanks(t *testing.T) {
-	spec := model.JobSpec{Bundle: &model.Bundle{}, Hosts: 2}
-	for name, c := range map[string]struct{ first, second, want bool }{
-		"none":               {false, false, false},
-		"taken":              {true, true, true},
-		"rank 0 has started": {false, true, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			table := rowTable{rows: map[uint64]*model.Job{
-				4: {Number: 4, JobSpec: spec, Array: 4, Work: &model.Work{LastResort: c.first}},
-				5: {Number: 5, JobSpec: spec, Array: 4, Rank: 1, Work: &model.Work{LastResort: c.second}},
-				6: {Number: 6, Work: &model.Work{LastResort: true}},
-			}}
-			for _, number := range []uint64{4, 5} {
-				if got := workdirOf(table, table.rows[number]).LastResort; got != c.want {
-					t.Errorf("the order of job %d has LastResort %t, want %t", number, got, c.want)
-				}
-			}
-		})
-	}
-}
-
 func (directoryTable) OldDirectories(string) (fallbacks, superseded []model.OldDirectory) {
 	return nil, nil
 }

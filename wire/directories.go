@@ -65,8 +65,11 @@ type DirectoryOrder struct {
 	// host then requests the list of those results (a Layers value).
 	Layers bool `cbor:"3,keyasint,omitempty"`
 	// KeepsAll is set if every file that the job writes carries over to its later attempts, even
-	// outside its result paths. LastResort is set if no host had disk space for the job, so this
-	// host may delete old results even if no other copy exists.
-	KeepsAll   bool `cbor:"4,keyasint,omitempty"`
-	LastResort bool `cbor:"5,keyasint,omitempty"`
+	// outside its result paths.
+	KeepsAll bool `cbor:"4,keyasint,omitempty"`
+	// Key 5 must stay unused: it permits a 0.10.0 agent to delete the only copy of results.
+
+	// Pausable is set if the host must refuse the job while it pauses the submitter (see
+	// model.Job.Pausable). It is set only from feature level 11 on.
+	Pausable bool `cbor:"6,keyasint,omitempty"`
 }

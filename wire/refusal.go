@@ -3,7 +3,7 @@ package wire
 // Refusal describes a local problem, such as a full disk, that kept a host from starting a job.
 type Refusal struct {
 	Host    string `json:"host"`
-	Cause   string `json:"cause"` // no_room, no_account, engine, no_directory, no_response or other
+	Cause   string `json:"cause"` // no_room, no_account, engine, no_directory, no_response, unfetched_results or other
 	Message string `json:"message"`
 }
 
@@ -35,6 +35,10 @@ func (n Inability) Text() string {
 // lacks disk space or its container engine is failing.
 const ProblemHostUnable = "host_unable"
 
+// ProblemUserPaused is the problem code for hosts that take no new jobs with files from a user (the
+// Subject), whose unfetched results fill their disks.
+const ProblemUserPaused = "user_paused"
+
 // Codes of problems that block a host only for jobs that need a particular directory.
 const (
 	ProblemMountUnresponsive = "mount_unresponsive" // a file system hangs or fails
@@ -47,4 +51,5 @@ const (
 	WaitRefused     = "refused"      // a local problem kept the host from starting the job
 	WaitHostUnable  = "host_unable"  // the host lacks disk space or a working container engine
 	WaitHostAvoided = "host_avoided" // other jobs of the array lacked their program, directory or account there
+	WaitUserPaused  = "user_paused"  // the submitter's unfetched results fill the host's disk
 )

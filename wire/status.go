@@ -174,7 +174,7 @@ const (
 func (p Problem) Minor() bool {
 	switch p.Code {
 	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemEvicted, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames,
-		ProblemServiceUnready, ProblemRetryWaits, AlarmGaveUp, AlarmDiskSpace:
+		ProblemServiceUnready, ProblemRetryWaits, ProblemUserPaused, AlarmGaveUp, AlarmDiskSpace:
 		return true
 	}
 	return false

@@ -76,6 +76,8 @@ type Result struct {
 	Device    *model.Device
 	// Repeat: the request ID was known, and the command changed nothing.
 	Repeat bool
+	// UserPaused is set with NotPlaced if a matching device is free, but its host pauses the submitter.
+	UserPaused bool
 	// Kill is the outcome of a job.kill.
 	Kill KillOutcome
 	// Array is the array with a template that the command created, or the array that it killed. Jobs is

@@ -90,7 +90,7 @@ func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) 
 	case d.full && (spec.HasDirectory() || (h.w.options.served && h.w.options.Seed%2 == 0)): // in those runs, not even a record fits
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the disk is full"
 		h.setDefects(defects{full: true, reported: true})
-	case d.crowded && spec.HasDirectory() && !h.makeRoom(order):
+	case d.crowded && spec.HasDirectory():
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the files do not fit"
 	case d.noAccount != "" && d.noAccount == spec.Submitter:
 		o.Refusal, o.Reason = model.RefusalAccount, "no such account"

@@ -7,7 +7,6 @@ import (
 	"rcd/fsm/command"
 	"rcd/model"
 	rc "rcd/session"
-	"rcd/wire"
 )
 
 // This file has what hosts do from model.ProtocolServed on. served_check.go checks it.
@@ -147,20 +146,4 @@ func (h *host) release(r *run) {
 			s.e.propose(b, permit)
 		}
 	})
-}
-
-// makeRoom deletes an old last copy for a job that no host has room for, and reports whether it has.
-func (h *host) makeRoom(order *wire.DirectoryOrder) bool {
-	if order == nil || !order.LastResort || !h.serves() {
-		return false
-	}
-	for _, d := range h.directories {
-		if d.last != nil && h.w.skipped-d.last.skipped > 7*day && d.number != order.Number && h.mayDelete(d) {
-			h.w.count("last copy deleted as a last resort")
-			h.w.checker.deleted(h, d)
-			h.deleteDirectory(d)
-			return true
-		}
-	}
-	return false
 }

@@ -20,7 +20,7 @@ var expectedServed = []string{
 	"job waits for a silent host", "job got the files of a host that has returned", "job started from its fallback",
 	"job started without a silent host by its owner", "job started without a silent host after a day",
 	"fallback deleted", "superseded directory deleted", "results released", "release refused", "last copy evicted",
-	"last resort", "last copy deleted as a last resort", "controller replaced",
+	"last resort", "controller replaced",
 	"retry waits for a silent host", "job retried with its files after its wait",
 	"job retried without its host after its wait", "wait of a retry ended by its owner", "note about lost work",
 	"stoppable job without retries lost", "time set back", "job tries a full host again",

@@ -1,0 +1,57 @@
+package model
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// A host never deletes results that nobody has fetched. When its disk is low, it instead pauses the
+// users whose unfetched results exceed the free space: their jobs with files wait, so that the rest
+// of the disk remains for other users.
+
+// pausedUsersLabel is the device label with which an agent reports the users that it pauses.
+const pausedUsersLabel = "rcd_paused_users"
+
+// maxPausedUsersLabel is the longest label value that an agent reports, in bytes.
+const maxPausedUsersLabel = 1024
+
+// PausedUsersLabels returns the labels that an agent sets on every device and CPU slot of its host
+// to pause users, or nil if there are none. It omits the users who do not fit in a label. The host
+// refuses their jobs one by one (RefusalUnfetched).
+func PausedUsersLabels(users []string) map[string]string {
+	var list string
+	for _, user := range slices.Compact(slices.Sorted(slices.Values(users))) {
+		longer := strings.TrimPrefix(list+","+url.PathEscape(user), ",") // a name can contain commas
+		if len(longer) <= maxPausedUsersLabel {
+			list = longer
+		}
+	}
+	if list == "" {
+		return nil
+	}
+	return map[string]string{pausedUsersLabel: list}
+}
+
+// PausedUsers returns the users that the device's host pauses because of their unfetched results.
+// This is unrelated to the pause of a suspect device (PausedFor). The caller owns the slice.
+func (d *Device) PausedUsers() (users []string) {
+	list, ok := find(d.Detected, pausedUsersLabel)
+	if !ok {
+		return nil
+	}
+	for escaped := range strings.SplitSeq(list, ",") {
+		if user, err := url.PathUnescape(escaped); err == nil && user != "" {
+			users = append(users, user)
+		}
+	}
+	return users
+}
+
+// Pausable reports whether a queued job stays off the hosts that pause its submitter. That applies
+// to a job with files, unless it is pinned to a host by its files or by a GPU reservation.
+func (j *Job) Pausable() bool {
+	pinnedByFiles := j.BoundTo() != "" || j.FilesHost != ""
+	reserved := j.Hold != 0 || j.HeldAfter != 0 || j.Takeover != nil
+	return j.Needs()&AbilityFiles != 0 && !pinnedByFiles && !reserved
+}
