@@ -23,17 +23,22 @@ func (c *Client) ReadServed(ctx context.Context, jobID string, read wire.ServedR
 		"only": read.Only, "version": {read.Version}, "verify": {strconv.FormatBool(read.Verify)},
 		"offset": {strconv.FormatInt(read.From, 10)}, "until": {strconv.FormatInt(read.Until, 10)},
 	}
+	return c.readServed(ctx, jobPath(jobID, "/served?")+query.Encode(), read.From, out)
+}
+
+// readServed copies the stream of results at a path, which starts at offset from, to out.
+func (c *Client) readServed(ctx context.Context, path string, from int64, out io.Writer) error {
 	c.preferLeader(ctx)
 	r := &reconnector{client: c, silent: true, lostAt: time.Now()}
 	conn, err := connect(ctx, r, func(ctx context.Context, n *node, connected func()) (openedStream, error) {
 		return withRefresh(ctx, c, func() (openedStream, error) {
-			return c.openStream(ctx, n, jobPath(jobID, "/served?")+query.Encode(), connected)
+			return c.openStream(ctx, n, path, connected)
 		})
 	})
 	if err != nil {
 		return err
 	}
-	_, _, err = relay.Receive(ctx, conn, read.From, relay.SinkFunc(StreamOptions{Stdout: out}.write))
+	_, _, err = relay.Receive(ctx, conn, from, relay.SinkFunc(StreamOptions{Stdout: out}.write))
 	return translate(err)
 }
 

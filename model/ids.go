@@ -15,6 +15,9 @@ func LeaseID(n uint64) string { return "l-" + strconv.FormatUint(n, 10) }
 // leading zeros.
 func ParseJobID(id string) (uint64, bool) { return parseID(id, "j-") }
 
+// ParseLeaseID is like ParseJobID, for a lease ID.
+func ParseLeaseID(id string) (uint64, bool) { return parseID(id, "l-") }
+
 func parseID(id, prefix string) (uint64, bool) {
 	digits, ok := strings.CutPrefix(id, prefix)
 	if !ok || digits == "" || digits[0] < '1' || digits[0] > '9' {

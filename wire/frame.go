@@ -90,6 +90,8 @@ const (
 	FramePacked FrameType = 18
 	// FrameVolumes responds to StreamOpen.Volumes; payload VolumesReply.
 	FrameVolumes FrameType = 19
+	// FrameUnfetched responds to StreamOpen.Unfetched; payload UnfetchedReply.
+	FrameUnfetched FrameType = 20
 )
 
 // Stream is the stream of the process that the data of a frame belongs to.
@@ -132,6 +134,7 @@ var frameRules = [...]frameRule{
 	FrameFetch:       {"fetch", true, []Stream{StreamNone}, false, 1, maxFrameText},
 	FramePacked:      {"packed", true, []Stream{StreamStdout, StreamStderr}, true, 1, MaxFramePayload},
 	FrameVolumes:     {"volumes", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
+	FrameUnfetched:   {"unfetched", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
 }
 
 // String returns the name of the type, or its number if it is unknown.

@@ -23,6 +23,9 @@ type ServedRead struct {
 	Verify bool `cbor:"6,keyasint,omitempty"`
 	// Owner is the key that identifies the owner of the requesting job. The leader sets it.
 	Owner string `cbor:"7,keyasint,omitempty"`
+	// Unfetched requests all results in the HostDirectory with Part.Directory and Part.Lease, for
+	// its owner. The leader may not know the job, so the host must check that Owner is the owner.
+	Unfetched bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Fetch is the progress of a starting job that is downloading results from other hosts.

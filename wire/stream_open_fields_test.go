@@ -12,11 +12,11 @@ import (
 // field, as a reminder that the leader must not send the field to older hosts.
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
-		reflect.TypeFor[StreamOpen]():      18,
+		reflect.TypeFor[StreamOpen]():      19,
 		reflect.TypeFor[FetchedOrder]():    4,
-		reflect.TypeFor[ServedRead]():      7,
+		reflect.TypeFor[ServedRead]():      8,
 		reflect.TypeFor[model.LayerPart](): 8,
-		reflect.TypeFor[DeleteOrder]():     4,
+		reflect.TypeFor[DeleteOrder]():     6,
 	} {
 		if of.NumField() != known {
 			t.Errorf("%v has %d fields, not %d; let the leader omit the new one for older hosts, and then count it here", of, of.NumField(), known)
