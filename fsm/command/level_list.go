@@ -83,4 +83,7 @@ const (
 	// LevelRevokedNames records the names of revoked users, and adds the SameUser fields that permit
 	// their reuse.
 	LevelRevokedNames = 11
+	// LevelPausedUsers makes jobs wait while unfetched results fill a host's disk, and ends
+	// model.Work.LastResort.
+	LevelPausedUsers = 11
 )
