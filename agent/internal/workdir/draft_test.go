@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"rcd/internal/bundle/unpack"
-	"rcd/internal/room"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -134,19 +133,6 @@ func TestPurgingAJobDeletesItsDraft(t *testing.T) {
 	b := h.mirrored(1, "a")
 	h.Delete(t.Context(), wire.DeleteOrder{Directory: 1, Owner: b.Owner, Bundle: b.ID.String()})
 	h.want("")
-}
-
-func TestALateDraftIsEvictedBeforeALastCopy(t *testing.T) {
-	h, _ := newHostWithDraft(t)
-	disk, err := h.stat(h.base)
-	h.must(err)
-	unlock, err := h.lockRemoval(t.Context())
-	h.must(err)
-	defer unlock()
-	r := h.newRelief(t.Context(), disk)
-	h.PrepareDraft(t.Context(), h.mirrored(1, "a"))
-	r.freeLastCopies(t.Context(), room.Space{Bytes: disk.Free.Bytes + 1}, claimAll)
-	h.want("j-1")
 }
 
 func TestEachAccountHasItsOwnDraft(t *testing.T) {

@@ -60,6 +60,9 @@ func TestEnvironmentsAreDeletedLikeCachesButNotInUse(t *testing.T) {
 
 	// The seven days begin at the end of a long job.
 	h.running.Clear()
+	for job := range uint64(4) {
+		h.MarkFetched(t.Context(), h.download(job+1, "result"))
+	}
 	h.Sweep(t.Context(), time.Now())
 	h.wantEnvironments(store, "running")
 	if left, _ := os.ReadDir(store + "/jobs"); len(left) > 0 {

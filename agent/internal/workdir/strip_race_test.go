@@ -15,7 +15,6 @@ func TestADownloadThatBeginsWhileInputsAreDeletedFindsTheResults(t *testing.T) {
 	h := newHost(t, 100)
 	h.start(1, 1)
 	h.write(1, "model", 1)
-	h.Succeeded(1)
 	job := Job{Cluster: "c", Number: 1}
 
 	var copyJob sync.WaitGroup
