@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"rcd/agent/internal/transfer"
 	"rcd/agent/internal/workdir"
@@ -153,7 +152,7 @@ func TestFilesThatAreLostOrDoNotFitQuarantineNoDevice(t *testing.T) {
 
 func TestADirectoryStaysOnlyForAJobThatMayBeRetried(t *testing.T) {
 	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
-	const killed = "touch ../started; exec sleep 600" // the host does not know the cause of a kill
+	const killed = "mkdir ../started; exec sleep 600" // the host does not know the cause of a kill
 	for i, c := range []struct {
 		script  string
 		attempt uint32
@@ -168,7 +167,7 @@ func TestADirectoryStaysOnlyForAJobThatMayBeRetried(t *testing.T) {
 			a.Order(t.Context(), order(wire.OrderKill, n, n))
 		}
 		a.awaitOutcome(t, key{n, n})
-		a.removeFiles(time.Now().Add(time.Hour))
+		a.expireFiles(afterRetention())
 		if _, err := os.Stat(dir); (err == nil) != c.stays {
 			t.Errorf("%+v: %v", c, err)
 		}

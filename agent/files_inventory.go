@@ -18,10 +18,8 @@ import (
 	"rcd/agent/internal/fileserver"
 	"rcd/agent/internal/inventory"
 	"rcd/agent/internal/peruser"
-	"rcd/agent/internal/workdir"
 	"rcd/agent/proc"
 	"rcd/agent/shim"
-	"rcd/internal/room"
 	"rcd/internal/volumedir"
 	"rcd/model"
 	"rcd/wire"
@@ -168,20 +166,6 @@ func volumeUserOf(configured map[string]config.Account, account string) func(str
 	return func(string) string { return account } // run_as: submitter
 }
 
-// volumeSpace implements workdir.Config.Volumes.
-func (a *agent) volumeSpace(ctx context.Context, disk room.Disk, submitters []string) workdir.VolumeSpace {
-	accounts := a.volumeAccounts(wire.VolumesOrder{AllUsers: true, Users: submitters})
-	sizes, complete := a.inventory.CurrentSizes(ctx, accounts, disk)
-	space := workdir.VolumeSpace{ByUser: map[string]room.Space{}, Unmeasured: a.disks.Writers(disk), Incomplete: !complete}
-	for _, v := range sizes {
-		space.ByUser[v.User] = space.ByUser[v.User].Plus(v.Size)
-		if !v.Known {
-			space.Unmeasured = append(space.Unmeasured, v.User)
-		}
-	}
-	return space
-}
-
 // markVolumesUsed records in the background that a job uses its managed volumes, and watches the
 // disks of the other volumes that it can write to.
 func (a *agent) markVolumesUsed(spec shim.Spec) {
@@ -194,7 +178,7 @@ func (a *agent) markVolumesUsed(spec shim.Spec) {
 				a.disks.Refresh()
 			})
 		} else if v.Mode != model.VolumeReadOnly {
-			a.disks.Watch(disks.Place{User: spec.User, Dir: v.Dir, Holds: []string{wire.HoldsVolumes}, Submitter: spec.Env[submitterEnv]})
+			a.disks.Watch(disks.Place{User: spec.User, Dir: v.Dir, Holds: []string{wire.HoldsVolumes}})
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net"
@@ -43,37 +42,15 @@ func (a *agent) serveResults(j *job) {
 	a.wait.Go(func() {
 		ctx, cancel := a.contextOf(j)
 		defer cancel()
-		if pipe := a.memoryPipe(j); pipe != "" {
-			spec := j.handle.Spec()
-			w := a.workdirOf(&spec.StartJob, config.Account{User: spec.User})
-			w.Number = j.filesOf // a shim does not store it
-			a.files.ServeResultsAt(ctx, pipe, a.files.Path(w), a.keepDirectories())
-			return
-		}
-		a.files.ServeResults(ctx, j.filesOf, j.job, a.keepDirectories())
+		a.files.ServeResults(ctx, j.filesOf, j.job, a.settings().KeepDirectories)
 	})
-}
-
-// removeResultsPipe deletes the pipe of an ended copy from memory. Package workdir deletes those on disk.
-func (a *agent) removeResultsPipe(j *job) {
-	if pipe := a.memoryPipe(j); pipe != "" {
-		_ = os.Remove(pipe) // it may have been read, or never created
-	}
-}
-
-// keepDirectories returns how long the host keeps results.
-func (a *agent) keepDirectories() time.Duration {
-	return cmp.Or(a.settings().KeepDirectories, model.DefaultKeepResults)
 }
 
 // sendResultsSize sends the size of the results in the directory with a number.
 func (a *agent) sendResultsSize(ctx context.Context, conn net.Conn, directory uint64) {
 	defer func() { _ = conn.Close() }()
 	size := a.files.Count(ctx, directory)
-	size.KeptMS = a.keepDirectories().Milliseconds()
-	if size.Protected != nil {
-		size.KeptMS = max(size.KeptMS, model.ProtectedFor.Milliseconds())
-	}
+	size.KeptMS = a.settings().KeepDirectories.Milliseconds()
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 	_ = wire.WriteFrame(conn, wire.HostResultsFrame(size)) // the reader may be gone
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -12,6 +13,24 @@ import (
 	"rcd/model"
 	"rcd/wire"
 )
+
+// afterRetention returns a time at which the files of a job that has just ended are due to expire.
+func afterRetention() time.Time { return time.Now().Add(model.DefaultKeepResults + time.Hour) }
+
+func TestOnlyAConfiguredRetentionPurgesUnfetchedResults(t *testing.T) {
+	for keep, stays := range map[time.Duration]bool{0: true, model.DefaultKeepResults: false} {
+		c := testConfig(dataDir(t), newControl(t))
+		c.KeepDirectories = keep
+		a := newTestAgent(t, c)
+		a.files.Release = func(context.Context, uint64, wire.ResultsRelease) error { return nil }
+		a.Order(t.Context(), serveBundle(a, "echo weights > model", nil).order(1, 1))
+		a.awaitOutcome(t, key{1, 1})
+		a.expireFiles(afterRetention())
+		if _, err := os.Stat(filepath.Join(a.files.Roots()[0], "j-1", "sub", "model")); (err == nil) != stays {
+			t.Errorf("with keep_directories %v: %v", keep, err)
+		}
+	}
+}
 
 // TestAJobStartsWhereItsFilesWereCopied: the directory is removed only after the end of the job.
 func TestAJobStartsWhereItsFilesWereCopied(t *testing.T) {
@@ -27,7 +46,7 @@ func TestAJobStartsWhereItsFilesWereCopied(t *testing.T) {
 	a.start1(t, job)
 	dir := filepath.Join(a.config.DataDir, "files", "j-1")
 	there := func() bool { _, err := os.Stat(dir); return err == nil }
-	if a.removeFiles(time.Now().Add(time.Hour)); !there() {
+	if a.expireFiles(afterRetention()); !there() {
 		t.Error("the files of a running job were removed")
 	}
 	long := time.Now().Add(-30 * 24 * time.Hour) // the job has changed nothing in its directory since
@@ -38,10 +57,10 @@ func TestAJobStartsWhereItsFilesWereCopied(t *testing.T) {
 	if o := a.awaitOutcome(t, key{1, 1}); o.End != model.EndKilled {
 		t.Fatalf("job: %+v", o)
 	}
-	if a.removeFiles(time.Now().Add(-time.Hour)); !there() {
+	if a.expireFiles(afterRetention().Add(-2 * time.Hour)); !there() {
 		t.Error("the files were removed too early")
 	}
-	if a.removeFiles(time.Now().Add(time.Hour)); there() {
+	if a.expireFiles(afterRetention()); there() {
 		t.Error("the files were kept")
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"rcd/agent/internal/workdir"
 	"rcd/agent/shim"
@@ -274,18 +273,18 @@ func TestALateKillNeverHitsTheNextAttempt(t *testing.T) {
 
 func TestTheDirectoryOfAStoppedJobStaysForItsNextAttempt(t *testing.T) {
 	s := newStopTest(t)
-	bundle := serveBundle(s.agent, "[ -e saved ] && exit 5; touch saved "+s.dir+"/ready; exec sleep 600", nil)
+	bundle := serveBundle(s.agent, "[ -e saved ] && exit 5; mkdir saved; touch "+s.dir+"/ready; exec sleep 600", nil)
 	s.Order(t.Context(), bundle.order(1, 1))
 	s.awaitFile("ready")
 	s.send(1, requeue)
 	s.wantEnd(key{1, 1}, model.EndRequeued, 143, true)
-	s.removeFiles(time.Now().Add(time.Hour))
+	s.expireFiles(afterRetention())
 
 	next := bundle.order(1, 2)
 	next.Start.Attempt = 1
 	s.Order(t.Context(), next)
 	s.wantEnd(key{1, 2}, model.EndExited, 5, false)
-	s.removeFiles(time.Now().Add(time.Hour))
+	s.expireFiles(afterRetention())
 	if _, err := os.Stat(s.files.Path(workdir.Job{Number: 1})); err == nil {
 		t.Error("the directory stays after the last attempt")
 	}

@@ -150,7 +150,7 @@ func TestOnlyWhatAServiceHasWrittenStaysInItsCopy(t *testing.T) {
 		if tt.script == ends {
 			a.awaitOutcome(t, key{n, n})
 		}
-		a.removeFiles(time.Time{})
+		a.expireFiles(time.Now())
 		if exists("t.sh") != tt.inputStays || !exists("written") {
 			t.Errorf("%+v: the input exists: %v, the result: %v", tt, exists("t.sh"), exists("written"))
 		}

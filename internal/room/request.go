@@ -13,10 +13,9 @@ import (
 )
 
 // A request is a line with the needed space, in a file that the agent has created for the copy. The
-// agent empties the file when it has removed what it can. A file also works after a restart of the agent.
+// agent replaces it with granted when it has removed what it can. A file also works after a restart of the agent.
 
-// granted is what the agent leaves in the file instead, if the copy may use Disk.HostReserve because that
-// costs no results.
+// granted lets the copy use Disk.HostReserve.
 const granted = "granted\n"
 
 // RequestEnv is the variable of a copy that names the file.
@@ -78,10 +77,7 @@ func isGranted(file string) bool {
 }
 
 // respond replaces a request in one step, so that the copy does not see an empty file before a grant.
-func respond(file string, useReserve bool) error {
-	if !useReserve {
-		return os.Truncate(file, 0)
-	}
+func respond(file string) error {
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -91,10 +87,11 @@ func respond(file string, useReserve bool) error {
 }
 
 // Serve calls free for each request in a file, until ctx ends.
-func Serve(ctx context.Context, file string, free func(need Space) (useReserve bool)) {
+func Serve(ctx context.Context, file string, free func(need Space)) {
 	for {
 		if need, pending := read(file); pending {
-			_ = respond(file, free(need)) // else the copy continues after requestTimeout
+			free(need)
+			_ = respond(file) // else the copy continues after requestTimeout
 		}
 		select {
 		case <-ctx.Done():

@@ -58,7 +58,7 @@ func TestACopyRequestsRoomAndIsRefusedQuickly(t *testing.T) {
 		}
 		ctx, stopAgent := context.WithCancel(t.Context())
 		var agent sync.WaitGroup
-		agent.Go(func() { Serve(ctx, file, func(need Space) bool { free.Store(min(need.Bytes+10, 50)); return true }) })
+		agent.Go(func() { Serve(ctx, file, func(need Space) { free.Store(min(need.Bytes+10, 50)) }) })
 		check := func(dir string, bytes int64, want error, within time.Duration) {
 			t.Helper()
 			begun := time.Now()
@@ -77,21 +77,23 @@ func TestACopyRequestsRoomAndIsRefusedQuickly(t *testing.T) {
 
 func TestACopyUsesTheReserveOfTheHostOnlyIfTheAgentGrantsIt(t *testing.T) {
 	stat := func(string) (Disk, error) { return Disk{Size: Space{Bytes: 1 << 40}, Free: Space{Bytes: 3 << 30}}, nil }
-	for grant, wantRequests := range map[bool]int64{true: 1, false: 2} {
+	for agentRuns, wantRequests := range map[bool]int64{true: 1, false: 0} {
 		file := filepath.Join(t.TempDir(), "request")
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Test(t, func(t *testing.T) {
 			var requests atomic.Int64
-			go Serve(t.Context(), file, func(Space) bool { requests.Add(1); return grant })
+			if agentRuns {
+				go Serve(t.Context(), file, func(Space) { requests.Add(1) })
+			}
 			for range 2 {
-				if err := await(t.Context(), file, "job", Space{Bytes: 2 << 30}, stat); (err == nil) != grant {
-					t.Errorf("granted: %v, but got %v", grant, err)
+				if err := await(t.Context(), file, "job", Space{Bytes: 2 << 30}, stat); (err == nil) != agentRuns {
+					t.Errorf("the agent runs: %v, but got %v", agentRuns, err)
 				}
 			}
 			if requests.Load() != wantRequests {
-				t.Errorf("granted: %v, and %d requests, want %d", grant, requests.Load(), wantRequests)
+				t.Errorf("the agent runs: %v, and %d requests, want %d", agentRuns, requests.Load(), wantRequests)
 			}
 		})
 	}

@@ -8,7 +8,11 @@ import (
 	"rcd/model"
 )
 
-func (h *host) sweepAfter(keep time.Duration) { h.Sweep(h.t.Context(), time.Now().Add(-keep)) }
+// sweepAfter cleans up as an agent with keep_directories does.
+func (h *host) sweepAfter(keep time.Duration) {
+	h.Sweep(h.t.Context(), time.Now().Add(-keep))
+	h.Purge(h.t.Context(), time.Now().Add(-keep))
+}
 
 // A file that is written while the clock is behind has the time that the test gives it.
 func TestADirectoryFromAClockThatWasBehindKeepsItsTime(t *testing.T) {
@@ -53,15 +57,4 @@ func TestADirectoryOfAnOlderAgentKeepsItsAge(t *testing.T) {
 	h.restart("boot 2")
 	h.sweepAfter(model.DefaultKeepResults)
 	h.wantFiles("j-2/model")
-}
-
-func TestAShortExpiryDoesNotEndTheDayOfProtection(t *testing.T) {
-	h := newHost(t, 100)
-	h.train(1, 10)
-	h.fail(2, 10)
-	h.fail(3, 10)
-	h.Ended(3, time.Now().Add(-model.ProtectedFor-time.Minute))
-	h.expire()
-	h.ExpireInputs(t.Context(), time.Now().Add(time.Hour))
-	h.wantFiles("j-2/ckpt")
 }

@@ -23,7 +23,7 @@ const awaitedFor = 10 * time.Minute
 func (d *Dirs) Create(ctx context.Context, j Job) error {
 	dir := d.Path(j)
 	if !isDir(dir) { // evict nothing for a copy job that may only be downloading results
-		_, err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2}, j.Claim)
+		err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2})
 		if ctx.Err() != nil {
 			return err // the copy job reports a full disk itself
 		}
@@ -84,8 +84,7 @@ func (d *Dirs) RequestFile(j Job, copy uint64) (string, error) {
 
 // Serve frees disk space for the requests in a file from RequestFile, until ctx ends.
 func (d *Dirs) Serve(ctx context.Context, file string) {
-	room.Serve(ctx, file, func(need room.Space) (useReserve bool) {
-		keep, _ := d.free(ctx, filepath.Dir(file), need, ClaimOld) // the copy job checks for space itself
-		return keep == room.Space{}
+	room.Serve(ctx, file, func(need room.Space) {
+		_ = d.free(ctx, filepath.Dir(file), need) // the copy job checks for space itself
 	})
 }

@@ -57,10 +57,8 @@ type Config struct {
 	Log   *slog.Logger
 	// Stat measures a disk. It defaults to room.Stat.
 	Stat func(dir string) (room.Disk, error)
-	// Sync flushes the file system that contains dir. It defaults to syncfs.
-	Sync func(dir string) error
-	// Release, if set, asks the cluster for permission to delete a job's uploaded results. Its
-	// error wraps ErrNotStored, or ctx's error if the cluster does not respond.
+	// Release, if set, tells the cluster that this host is deleting a job's results. It also
+	// succeeds if the controllers have no copy. Its error wraps ctx's if they do not respond.
 	Release func(ctx context.Context, job uint64, request wire.ResultsRelease) error
 	// LeaderSilence, if set, returns the time since the leader's last message. It must not block.
 	LeaderSilence func() time.Duration
@@ -68,10 +66,6 @@ type Config struct {
 	// that it has open for writing outside the job directories. Files in its managed volumes are
 	// counted separately from the rest.
 	WrittenOutside func(device uint64) (inVolumes, elsewhere map[uint64]int64)
-	// Volumes, if set, measures the current size of the volumes on a disk, which can take a few
-	// seconds. submitters lists the users who have job directories on that disk, so that their
-	// accounts can be searched for volumes too.
-	Volumes func(ctx context.Context, disk room.Disk, submitters []string) VolumeSpace
 	// RemoveCopyRecords, if set, deletes the data that finished copy jobs left in DataDir.
 	RemoveCopyRecords func(context.Context)
 }
@@ -105,7 +99,7 @@ type Dirs struct {
 	busy     map[string]bool             // the temporary files that are in use
 	fetching map[store.Key]chan struct{} // closed when the fetch has ended
 	measured map[string]usage            // by directory
-	stalls   map[string]stall            // by root
+	unused   map[string]unusedSize       // by environment store
 	drafts   []*draft                    // oldest first
 }
 
@@ -113,9 +107,6 @@ type Dirs struct {
 func Open(ctx context.Context, config Config) (*Dirs, error) {
 	if config.Stat == nil {
 		config.Stat = room.Stat
-	}
-	if config.Sync == nil {
-		config.Sync = syncDisk
 	}
 	if config.Release == nil {
 		config.Release = func(context.Context, uint64, wire.ResultsRelease) error { return nil }
@@ -133,14 +124,13 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 		config.Table = func() Table { return Table{} }
 	}
 	d := &Dirs{
-		Config: config, removing: make(chan struct{}, 1), stalls: map[string]stall{}, minDraftFiles: minDraftFiles,
+		Config: config, removing: make(chan struct{}, 1), unused: map[string]unusedSize{}, minDraftFiles: minDraftFiles,
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
 	}
 	d.unsynced.Store(true) // the previous agent may have left unsynced directories
 	d.ages = ages.Open(filepath.Join(config.DataDir, agesFile))
 	d.loadList()
-	d.loadStalls()
 	options := store.Options{
 		Dir: d.cacheDir(), Keep: cacheRetention, AgesFile: filepath.Join(config.DataDir, cacheAgesFile), Logger: config.Log,
 		Limit: func(disk int64) int64 { return min(maxCache, disk/cacheShare) },
@@ -183,7 +173,6 @@ type Job struct {
 	Submitter string
 	Pinned    bool          // the job cannot run on another host, so Paused does not apply to it
 	Mirror    *model.Mirror // nil without --mirror
-	Claim     Claim
 	// MountPoints are the paths in the directory at which the job sees volumes.
 	MountPoints []string
 	// Seeded lists the MountPoints under which earlier results are skipped, because the volume
@@ -242,12 +231,10 @@ type origin struct {
 	StrippedIn  uint64    `json:"stripped_in,omitempty"`
 	StrippedFor cause     `json:"stripped_for,omitempty"`
 	// RestDeleted means that stripping also deleted files that the job wrote outside --results.
-	// Only version 0.5.0 sets it.
 	RestDeleted bool    `json:"rest_deleted,omitempty"`
 	Run         lastRun `json:"run,omitzero"`
 	RunBefore   lastRun `json:"run_before,omitzero"` // see Dirs.NotRun
 	KeepsAll    bool    `json:"keeps_all,omitempty"` // copied from Job.KeepsAll
-	Succeeded   bool    `json:"succeeded,omitempty"` // see Dirs.Succeeded
 	// Fetched is the Version.Stamps of the results that the owner has downloaded; see Dirs.MarkFetched.
 	Fetched string `json:"fetched,omitempty"`
 	// Store names the directory that holds the job's --setup environment, if any.
@@ -348,7 +335,7 @@ func isDir(path string) bool {
 }
 
 // setAside renames dir, if it exists, so that a new directory can take its name. It may contain
-// results, so it is left to expire normally. The caller holds d.names.
+// results, so it is left to the usual cleanup. The caller holds d.names.
 func (d *Dirs) setAside(dir string) error {
 	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
 	switch err := os.Rename(dir, old); {

@@ -245,6 +245,39 @@ func (r *relief) freeEnvironments(ctx context.Context, goal room.Space, unused t
 	}
 }
 
+// unusedSize is the space that some environments of a store use.
+type unusedSize struct {
+	of   string // their names, and when they were last used
+	size room.Space
+}
+
+// unusedEnvironments returns the space that removing the idle environments in roots would free.
+func (d *Dirs) unusedEnvironments(ctx context.Context, roots []string) (sum room.Space) {
+	eachStore(roots, func(path string, store *setupenv.Store) {
+		var now unusedSize
+		var dirs []string
+		for _, e := range store.Unused(d.runs) {
+			now.of += fmt.Sprintln(e.Name, e.Used.UnixNano())
+			dirs = append(dirs, filepath.Join(path, e.Name))
+		}
+		d.mu.Lock()
+		last := d.unused[path]
+		d.mu.Unlock()
+		if last.of == now.of {
+			sum = sum.Plus(last.size)
+			return
+		}
+		now.size = sizeBelow(ctx, dirs...) // together, because they share files
+		sum = sum.Plus(now.size)
+		if ctx.Err() == nil {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.unused[path] = now
+		}
+	})
+	return sum
+}
+
 // sweepStores removes old environments, and the records of jobs whose directories are gone. The
 // caller holds d.removing.
 func (d *Dirs) sweepStores(ctx context.Context) {

@@ -31,9 +31,9 @@ func (d *Dirs) MarkFetched(ctx context.Context, order wire.FetchedOrder) {
 	d.updateOrigin(order.Directory, func(o *origin) {
 		if *o != (origin{}) && o.Run == listed.Run {
 			o.Fetched = stamps
-			o.Succeeded = o.Succeeded || order.RanksSucceeded
 		}
 	})
+	d.forget(dir)
 	d.counter.forget(order.Directory)
 	d.released.Store(time.Now().UnixNano())
 }

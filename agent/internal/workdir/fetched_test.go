@@ -9,7 +9,6 @@ import (
 
 	"rcd/internal/bundle/resultlist"
 	"rcd/internal/room"
-	"rcd/model"
 	"rcd/wire"
 )
 
@@ -40,12 +39,11 @@ func TestFetchedDirectoriesGoFirst(t *testing.T) {
 		t.Errorf("the cause is %q, want %q", last.Cause, causeFetched)
 	}
 
-	if _, err := h.free(t.Context(), h.Roots()[0], room.Space{Bytes: 90 * unit}, ClaimNone); err == nil {
+	if err := h.free(t.Context(), h.Roots()[0], room.Space{Bytes: 90 * unit}); err == nil {
 		t.Error("an oversized job fits")
 	}
 	h.want("j-1 j-2 j-4")
-	_, err := h.free(t.Context(), h.Roots()[0], room.Space{Bytes: 20 * unit}, ClaimNone)
-	h.must(err)
+	h.must(h.free(t.Context(), h.Roots()[0], room.Space{Bytes: 20 * unit}))
 	h.want("j-1 j-2")
 }
 
@@ -54,8 +52,7 @@ func TestACacheUploadDelaysEvictionButNeverDisplacesALastCopy(t *testing.T) {
 		"upload finished": func(h *host, release func()) { release(); h.squeeze(15) },
 		"disk full":       func(h *host, _ func()) { h.squeeze(0) },
 		"new job": func(h *host, _ func()) {
-			_, err := h.free(h.t.Context(), h.Roots()[0], room.Space{Bytes: 10 * unit}, claimAll)
-			h.must(err)
+			h.must(h.free(h.t.Context(), h.Roots()[0], room.Space{Bytes: 10 * unit}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -75,8 +72,7 @@ func TestACacheUploadNeverDisplacesAnEnvironment(t *testing.T) {
 	for name, evict := range map[string]func(*host){
 		"disk full": func(h *host) { h.squeeze(0) },
 		"new job": func(h *host) {
-			_, err := h.free(h.t.Context(), h.Roots()[0], room.Space{Bytes: 10 * unit}, ClaimNone)
-			h.must(err)
+			h.must(h.free(h.t.Context(), h.Roots()[0], room.Space{Bytes: 10 * unit}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,7 +92,6 @@ func TestACacheUploadNeverDisplacesAnEnvironment(t *testing.T) {
 
 func TestAFetchedDirectoryStaysIfItStillMatters(t *testing.T) {
 	type step func(*host, *wire.FetchedOrder)
-	fail := func(h *host, _ *wire.FetchedOrder) { h.updateOrigin(1, func(o *origin) { o.Succeeded = false }) }
 	rewrite := func(h *host, _ *wire.FetchedOrder) { h.write(1, "out/model", 11) }
 	addFile := func(h *host, _ *wire.FetchedOrder) { h.write(1, "notes", 1) }
 	keep := func(numbers ...uint64) step {
@@ -116,20 +111,11 @@ func TestAFetchedDirectoryStaysIfItStillMatters(t *testing.T) {
 		"no leader": {before: keep(), want: "j-1", after: func(h *host, _ *wire.FetchedOrder) {
 			h.LeaderSilence = func() time.Duration { return time.Hour }
 		}},
-		"failed today": {before: fail, want: "j-1"},
-		"failed yesterday": {before: fail, after: func(h *host, _ *wire.FetchedOrder) {
-			h.Ended(1, time.Now().Add(-model.ProtectedFor-time.Minute))
-		}},
-		"all ranks succeeded": {before: func(h *host, o *wire.FetchedOrder) {
-			fail(h, o)
-			o.RanksSucceeded = true
-		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t, 100)
 			h.start(1, 1, "out")
 			h.write(1, "out/model", 10)
-			h.Succeeded(1)
 			order := h.download(1, "out/model")
 			if c.before != nil {
 				c.before(h, &order)
@@ -150,8 +136,7 @@ func TestRecordsOfCopiesGoBeforeResults(t *testing.T) {
 	record := filepath.Join(h.base, "record")
 	h.RemoveCopyRecords = func(context.Context) { h.must(os.RemoveAll(record)) }
 	h.must(os.WriteFile(record, contents("copy", 60), 0o600))
-	_, err := h.free(t.Context(), h.Roots()[0], room.Space{Bytes: 40 * unit}, ClaimNone)
-	h.must(err)
+	h.must(h.free(t.Context(), h.Roots()[0], room.Space{Bytes: 40 * unit}))
 	h.must(os.WriteFile(record, contents("copy", 60), 0o600))
 	h.squeeze(5)
 	h.want("j-1")

@@ -2,6 +2,7 @@ package workdir
 
 import (
 	"context"
+	"slices"
 
 	"rcd/internal/room"
 )
@@ -16,7 +17,7 @@ func margin(disk room.Disk) room.Space {
 	return room.Space{Bytes: min(disk.Size.Bytes/share, mostBytes), Files: min(disk.Size.Files/share, mostFiles)}
 }
 
-// Full reports whether even a small job would not fit below root after all permitted evictions.
+// Full reports whether even a small job would not fit below root after evicting replaceable data.
 // wasFull is the previous result. Space reserved for other jobs counts as free. Full is cheap
 // unless the disk is nearly full.
 func (d *Dirs) Full(ctx context.Context, root string, wasFull bool) bool {
@@ -44,6 +45,5 @@ func (d *Dirs) Full(ctx context.Context, root string, wasFull bool) bool {
 	if r.cached {
 		lack.Bytes -= d.cache.Usage().Bytes
 	}
-	// A full host receives no jobs at all, so assume the strongest claim that any job can have.
-	return !r.helps(ctx, ClaimLegacy, r.settling, lack)
+	return !r.helps(ctx, slices.Concat(r.settling, r.finished), lack)
 }

@@ -3,6 +3,8 @@ package workdir
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"rcd/internal/room"
@@ -82,11 +84,16 @@ func (r *relief) bytesOf(ctx context.Context, e entry) int64 {
 
 // largestOf returns the job with the most bytes, or nil if it is too small to be named.
 func (r *relief) largestOf(bytes map[uint64]int64) *wire.JobBytes {
-	all := protectedJobs(bytes)
-	if all == nil || all.Largest[0].Bytes < r.disk.Size.Bytes/largestShare {
+	var top wire.JobBytes
+	for _, job := range slices.Sorted(maps.Keys(bytes)) {
+		if bytes[job] > top.Bytes {
+			top = wire.JobBytes{Job: job, Bytes: bytes[job]}
+		}
+	}
+	if top.Job == 0 || top.Bytes < r.disk.Size.Bytes/largestShare {
 		return nil
 	}
-	return &all.Largest[0]
+	return &top
 }
 
 // nameLargest adds the disk and its largest job to the warning. It creates a warning if the disk is
@@ -97,7 +104,7 @@ func (r *relief) nameLargest(ctx context.Context, w *watch) {
 	}
 	w.largest = r.findLargest(ctx, w.largest)
 	if w.low == nil && w.largest.job != nil {
-		w.low = &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes}
+		w.low = &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0)}
 	}
 	if w.low != nil {
 		w.low.Dir, w.low.ID = r.disk.Dir, r.disk.ID()

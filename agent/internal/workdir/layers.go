@@ -222,8 +222,8 @@ func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
 	if disk, err := p.dirs.disk(root); err != nil || !p.served || !disk.Free.Covers(need.Plus(disk.HostReserve())) {
 		p.removeOutdated(ctx, dir, now)
 	}
-	if p.room, err = p.dirs.promise(ctx, root, need, p.job.Claim); err != nil {
-		return err
+	if p.room, err = p.dirs.promise(ctx, root, need); err != nil {
+		return p.dirs.explainFull(ctx, err)
 	}
 	return p.fillCache(ctx)
 }

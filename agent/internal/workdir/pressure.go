@@ -12,10 +12,9 @@ import (
 	"rcd/wire"
 )
 
-// Under disk pressure, replaceable data is evicted first: drafts, copy job records, fetched directories
-// (fetched.go), the cache, inputs of finished jobs, results stored on the controllers, and
-// directories that a later attempt has replaced. Last copies (last_copy.go) are evicted only after
-// these.
+// Under disk pressure, only replaceable data is evicted: drafts, copy job records, fetched
+// directories (fetched_eviction.go), the cache, environments, inputs of finished jobs, and
+// directories that a later attempt has replaced.
 
 const (
 	// cacheGrace is how long an unused bundle is retained while the disk's reserve is intact.
@@ -23,8 +22,8 @@ const (
 	cacheGrace = time.Hour
 	// recheckAfter is how often Relieve rescans the directories if the disk is not getting fuller.
 	recheckAfter = 10 * time.Second
-	// settleTime is how long eviction of last copies waits after a job ends, because that job's
-	// directory may soon become deletable instead. settlePause is the polling interval.
+	// settleTime is how long incoming files wait for the space of a job that has just ended.
+	// settlePause is the polling interval.
 	settleTime  = 30 * time.Second
 	settlePause = 100 * time.Millisecond
 )
@@ -37,34 +36,14 @@ type relief struct {
 	settling []entry   // directories whose jobs have just ended; see settleTime
 	cached   bool      // the cache is on this disk
 	roots    []string  // the roots on this disk
-	outage   error     // set once a release request has timed out
-	// uninformed means that the pass began without a current list from the leader. It may have
-	// skipped replaceable data, so it must not evict last copies.
-	uninformed bool
-	// reached is set whenever relief.short finds that free space has reached the goal. It tells
-	// freeReplaceable that eviction may have stopped early.
-	reached bool
-	// recent and volumes cache the measurements that isSpared needs. If they are nil, isSpared
-	// measures again.
-	recent  map[string]recentResults
-	volumes *VolumeSpace
 }
 
 func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
-	onDisk := func(dir string) bool {
-		other, err := d.Stat(dir)
-		return err == nil && other.Device == disk.Device
-	}
-	d.endStalls()
-	r := &relief{Dirs: d, disk: disk, cached: onDisk(d.cacheDir()), uninformed: !d.informed()}
-	if d.RemoveCopyRecords != nil && onDisk(d.DataDir) {
+	r := &relief{Dirs: d, disk: disk, cached: d.isOn(disk, d.cacheDir()), roots: d.rootsOn(disk)}
+	if d.RemoveCopyRecords != nil && d.isOn(disk, d.DataDir) {
 		d.RemoveCopyRecords(ctx)
 	}
-	for _, root := range d.Roots() {
-		if !onDisk(root) {
-			continue
-		}
-		r.roots = append(r.roots, root)
+	for _, root := range r.roots {
 		d.removeLeftovers(ctx, root)
 		for _, e := range d.list(root) {
 			settling := d.isSettling(e) // check first, so that a concurrent release cannot omit e from both lists
@@ -89,16 +68,12 @@ func (r *relief) lack(goal room.Space) room.Space {
 }
 
 // short measures the disk again and reports whether free space is below goal.
-func (r *relief) short(goal room.Space) bool {
-	enough := (room.Space{}).Covers(r.lack(goal))
-	r.reached = r.reached || enough
-	return !enough
-}
+func (r *relief) short(goal room.Space) bool { return !(room.Space{}).Covers(r.lack(goal)) }
 
-// reclaimable returns how much of a directory can be deleted without losing results.
+// reclaimable returns how much of a directory can be deleted without losing what its job wrote.
 func (d *Dirs) reclaimable(ctx context.Context, e entry) room.Space {
 	switch u := d.measure(ctx, e); {
-	case u.unstarted, u.isRedundant(), u.results.Files == 0, d.isReplaced(e.path), isFetched(e):
+	case d.stateOf(e, u) < restUnfetched:
 		return u.total
 	case u.inputs:
 		return u.total.Minus(u.results)
@@ -106,19 +81,14 @@ func (d *Dirs) reclaimable(ctx context.Context, e entry) room.Space {
 	return room.Space{}
 }
 
-// helps reports whether evicting everything that claim c allows would free at least lack. The
-// directories in settling count as fully deletable.
-func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room.Space) bool {
+// helps reports whether evicting the replaceable files in dirs would free at least lack.
+func (r *relief) helps(ctx context.Context, dirs []entry, lack room.Space) bool {
 	var sum room.Space
-	for i, e := range slices.Concat(settling, r.finished) {
-		switch {
-		case sum.Covers(lack):
-			return true
-		case i < len(settling), r.mayTake(ctx, e, c):
-			sum = sum.Plus(r.measure(ctx, e).total)
-		default:
-			sum = sum.Plus(r.reclaimable(ctx, e))
+	for _, e := range dirs {
+		if sum.Covers(lack) {
+			break
 		}
+		sum = sum.Plus(r.reclaimable(ctx, e))
 	}
 	return sum.Covers(lack)
 }
@@ -145,9 +115,6 @@ func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Dur
 
 // freeReclaimable evicts replaceable files of finished jobs until goal is reached.
 func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
-	// Clear isSpared's cache, because results that counted as replaceable (uploaded or fetched) may
-	// turn out below to be last copies.
-	r.recent = nil
 	r.freeFetched(ctx, goal)
 	r.each(ctx, goal, func(e entry) (removed bool) {
 		u := r.measure(ctx, e)
@@ -155,25 +122,11 @@ func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 			return r.informed() && r.remove(e, causeUnstarted)
 		}
 		if u.inputs {
-			r.strip(ctx, e, causeFull)
+			r.strip(ctx, e, causeFull, keepWritten)
 		}
 		return false
 	})
-	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.removeStored(ctx, e) })
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.isReplaced(e.path) && r.remove(e, causeReplaced) })
-}
-
-// freeReplaceable evicts all kinds of replaceable data until free space reaches goal. exhausted is
-// true if free space stayed below goal throughout, which means that there is no more replaceable
-// data to evict. Otherwise, eviction may have stopped early. Some replaceable data can then remain,
-// even if running jobs have already filled the disk again.
-func (r *relief) freeReplaceable(ctx context.Context, goal room.Space) (exhausted bool) {
-	r.reached = false
-	r.freeAnyFetched(ctx, goal)
-	r.freeCache(ctx, goal, 0)
-	r.freeReclaimable(ctx, goal)
-	r.freeEnvironments(ctx, goal, 0)
-	return !r.reached
 }
 
 // each calls free for the finished jobs, the oldest first, until the goal is reached.
@@ -185,62 +138,50 @@ func (r *relief) each(ctx context.Context, goal room.Space, free func(entry) (re
 	})
 }
 
-// mustWait reports whether space is short, but goal would be reachable once the directories of jobs
-// that have just ended are released.
-func (r *relief) mustWait(ctx context.Context, goal room.Space, c Claim) bool {
-	return len(r.settling) > 0 && r.short(goal) && r.helps(ctx, c, r.settling, r.lack(goal))
-}
-
 // errSettling tells free to retry, because a job that has just ended may soon release enough space.
 var errSettling = errors.New("a job has just ended")
 
-// free evicts files until need fits on root's disk, or returns a *room.FullError. keep is the
-// additional space that must remain free; pass it to room.Disk.Keeping.
-func (d *Dirs) free(ctx context.Context, root string, need room.Space, c Claim) (keep room.Space, _ error) {
+// free evicts replaceable data until need fits on root's disk, or returns a *room.FullError. It
+// also restores the host's reserve if it can.
+func (d *Dirs) free(ctx context.Context, root string, need room.Space) error {
 	for {
-		keep, err := d.freeOnce(ctx, root, need, c)
-		if !errors.Is(err, errSettling) {
-			return keep, err
+		if err := d.freeOnce(ctx, root, need); !errors.Is(err, errSettling) {
+			return err
 		}
 		if err := clock.Sleep(ctx, settlePause); err != nil {
-			return keep, err
+			return err
 		}
 	}
 }
 
-func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Claim) (keep room.Space, _ error) {
+func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space) error {
 	disk, err := d.disk(root)
-	keep = disk.HostReserve()
-	if err != nil || disk.Keeping(keep).Check(need) == nil {
-		return keep, err
+	if err != nil || disk.Keeping(disk.HostReserve()).Check(need) == nil {
+		return err
 	}
 	unlock, err := d.lockRemoval(ctx)
 	if err != nil {
-		return keep, err
+		return err
 	}
 	defer unlock()
 	r := d.newRelief(ctx, disk)
-	// Evict replaceable data first. Job directories are touched only if the new files can then fit.
-	goal := need.Plus(keep)
-	if r.helps(ctx, c, nil, r.lack(goal).Minus(r.cacheSize())) {
+	// Job directories are touched only if the new files can then fit.
+	goal, minimum := need.Plus(disk.HostReserve()), need.Plus(disk.Reserve())
+	if r.helps(ctx, r.finished, r.lack(goal).Minus(r.cacheSize())) {
 		r.freeFetched(ctx, need.Plus(disk.Comfortable()))
 		r.freeAnyFetched(ctx, goal) // an optional cache upload must not cost anyone an environment
 	}
 	r.freeCache(ctx, goal, 0)
 	r.freeEnvironments(ctx, goal, 0)
-	if r.helps(ctx, c, nil, r.lack(need.Plus(disk.Keeping(r.floor(ctx, c)).Reserve()))) { // otherwise the files do not fit anyway
+	if r.helps(ctx, r.finished, r.lack(minimum)) {
 		r.freeAnyFetched(ctx, goal)
 		r.freeReclaimable(ctx, goal)
 	}
-	keep = r.floor(ctx, c) // recompute, since uploaded results may have proved to be last copies
-	goal = need.Plus(disk.Keeping(keep).Reserve())
-	// Prefer waiting for a job that has just ended to evicting a last copy.
-	if r.mustWait(ctx, goal, c) {
-		return keep, errSettling
+	if len(r.settling) > 0 && r.short(minimum) && r.helps(ctx, slices.Concat(r.settling, r.finished), r.lack(minimum)) {
+		return errSettling
 	}
-	r.freeLastCopies(ctx, goal, c)
-	r.lack(goal)
-	return keep, cmp.Or(ctx.Err(), r.disk.Keeping(keep).Check(need))
+	r.lack(minimum)
+	return cmp.Or(ctx.Err(), r.disk.Check(need))
 }
 
 // watch holds a disk's state between calls to Relieve.
@@ -258,7 +199,6 @@ type watch struct {
 // goroutine. It is cheap while there is room.
 func (d *Dirs) Relieve(ctx context.Context) {
 	d.noteSilence()
-	d.endStalls()
 	var worst *wire.LowDisk
 	var seen []uint64
 	short := map[uint64]bool{}
@@ -276,7 +216,7 @@ func (d *Dirs) Relieve(ctx context.Context) {
 			d.relieve(ctx, disk, &w)
 		}
 		d.watches[disk.Device], short[disk.Device] = w, w.short
-		if w.low != nil && (worst == nil || w.low.Stalled || w.low.AtRisk > worst.AtRisk) {
+		if w.low != nil && (worst == nil || w.low.Free < worst.Free) {
 			worst = w.low
 		}
 	}
@@ -302,52 +242,31 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r.freeEnvironments(ctx, goal, environmentGrace)
 	r.freeReclaimable(ctx, goal)
 	r.freeEnvironments(ctx, disk.HostReserve(), 0)
-	if !r.mustWait(ctx, disk.HostReserve(), claimAll) {
-		r.freeLastCopies(ctx, disk.HostReserve(), claimAll)
-	}
 	w.low, w.short = r.warning(ctx)
 	w.free = r.disk.Free
 	r.nameLargest(ctx, w)
 }
 
 // warning returns a low-disk warning, or nil. short reports whether free space would stay low even
-// after evicting all replaceable data; see watch.short. A warning requires short and at least one
-// of these conditions:
-//
-//   - Some results are at risk of eviction, or are protected from it.
-//   - Eviction has stalled.
-//   - Free space is below the host's reserve, and the host has job directories.
+// after evicting all replaceable data; see watch.short. A warning requires short, and either
+// unfetched results, or job directories on a disk that is below the host's reserve.
 func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 	lack := r.lack(r.disk.Comfortable()).Minus(r.cacheSize())
-	low := &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes, Stalled: r.isStalled()}
-	protected, endangered := map[uint64]int64{}, map[uint64]int64{}
-	for i, e := range slices.Concat(r.finished, r.settling) {
+	hasUnfetched := false
+	for _, e := range slices.Concat(r.finished, r.settling) {
 		if (room.Space{}).Covers(lack) {
-			return nil, false
+			break
 		}
-		reclaimable := r.reclaimable(ctx, e)
-		lack = lack.Minus(reclaimable)
-		switch results := r.measure(ctx, e).total.Minus(reclaimable); {
-		case results.Files <= 0, i >= len(r.finished):
-		case isProtected(e):
-			o := readOrigin(e.path)
-			protected[o.runIn(e.path).Job] += results.Bytes
-		case r.isSpared(ctx, e): // cleanup does not evict these results, so they are not at risk
-		default:
-			low.AtRisk, low.Jobs = low.AtRisk+results.Bytes, low.Jobs+1
-			o := readOrigin(e.path)
-			endangered[cmp.Or(o.runIn(e.path).Job, e.job)] += results.Bytes
-		}
+		lack = lack.Minus(r.reclaimable(ctx, e))
+		hasUnfetched = hasUnfetched || r.stateOf(e, r.measure(ctx, e)) >= restUnfetched
 	}
-	low.Inodes, low.Protected = lack.Bytes <= 0, protectedJobs(protected)
-	low.Endangered = protectedJobs(endangered)
-	full := !r.disk.Free.Covers(r.disk.HostReserve()) && len(r.list(r.Roots()[0]))+len(r.list(r.Roots()[1])) > 0
-	nothingToReport := low.Jobs+len(protected) == 0 && !full && !low.Stalled
 	short = !(room.Space{}).Covers(lack)
-	if !short || nothingToReport {
+	full := !r.disk.Free.Covers(r.disk.HostReserve()) && len(r.list(r.Roots()[0]))+len(r.list(r.Roots()[1])) > 0
+	if !short || (!hasUnfetched && !full) {
 		return nil, short
 	}
-	return low, true
+	// Reserve stays zero, because no amount of free space puts results at risk.
+	return &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Inodes: lack.Bytes <= 0}, true
 }
 
 // Copes reports whether Relieve can keep enough space free on the disk with the given device number

@@ -2,7 +2,6 @@ package workdir
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -41,12 +40,18 @@ func (h *host) store(job uint64) {
 // squeeze lets another program fill the disk until that many units are free, and lets the host react.
 func (h *host) squeeze(free float64) {
 	h.t.Helper()
+	h.fill(free)
+	clear(h.watches) // as if time had passed
+	h.Relieve(h.t.Context())
+}
+
+// fill is like squeeze, but the host does not react.
+func (h *host) fill(free float64) {
+	h.t.Helper()
 	path := filepath.Join(h.base, "other")
 	h.must(os.WriteFile(path, nil, 0o600))
 	d, _ := h.stat("")
 	h.must(os.Truncate(path, d.Free.Bytes-int64(free*unit)))
-	clear(h.watches) // as if time had passed
-	h.Relieve(h.t.Context())
 }
 
 // wantFiles checks the entries in the directories of all jobs.
@@ -87,15 +92,13 @@ func TestWhatCostsNoWorkGoesFirst(t *testing.T) {
 	h.wantFiles("j-1/result j-2/data j-2/result j-3/data j-3/result" + running)
 	h.squeeze(5)
 	h.wantFiles("j-1/result j-2/result j-3/result" + running)
-	h.squeeze(9)
-	h.wantFiles("j-1/result j-3/result" + running)
-	h.squeeze(1) // all results would not help
-	h.wantFiles("j-1/result j-3/result" + running)
-	h.squeeze(9)
-	h.wantFiles("j-3/result" + running)
+	for _, free := range []float64{9, 1, 0} {
+		h.squeeze(free)
+		h.wantFiles("j-1/result j-2/result j-3/result" + running)
+	}
 }
 
-func TestALargeDiskKeepsResultsDownToTheReserve(t *testing.T) {
+func TestALargeDiskWarnsAndKeepsResultsBelowTheReserve(t *testing.T) {
 	const gib = 1 << 30 / unit
 	h := newHost(t, 100*gib)
 	h.finish(1, "ann", 1, 3)
@@ -105,16 +108,13 @@ func TestALargeDiskKeepsResultsDownToTheReserve(t *testing.T) {
 	}
 	h.squeeze(2*gib + 1)
 	h.wantFiles("j-1/result")
-	if low := h.LowDisk(); low == nil || low.Reserve != 2<<30 || low.Jobs != 1 || low.AtRisk/unit != 3 {
+	if low := h.LowDisk(); low == nil || low.Free/unit != 2*gib+1 || low.Reserve != 0 {
 		t.Fatalf("the warning is %+v", low)
-	}
-	if jobs := h.LowDisk().Endangered; jobs == nil || jobs.Largest[0].Job != 1 {
-		t.Errorf("the endangered jobs are %+v, want j-1", jobs)
 	}
 	h.squeeze(2*gib - 1) // takes the recent bundle
 	h.wantFiles("j-1/result")
 	h.squeeze(2*gib - 1)
-	h.want("")
+	h.wantFiles("j-1/result")
 }
 
 func (h *host) copes() bool {
@@ -147,47 +147,6 @@ func TestASmallDiskWarnsBeforeItsReserveUnlessInputsCanGo(t *testing.T) {
 	if h.LowDisk() != nil {
 		t.Errorf("with room: %+v", h.LowDisk())
 	}
-}
-
-func TestResultsGoFromTheUserWhoHasTheMost(t *testing.T) {
-	for _, c := range []struct {
-		dirs string // the oldest first
-		lack int64
-		want string
-	}{
-		{"b5 a3 a3 a3", 3, "2"},
-		{"b5 a3 a3 a3", 6, "2 3"},
-		{"b5 a3 a3 a3", 11, "2 3 1"},
-		{"b5 a3 a3 a3", 15, ""},
-		{"a1 a1 a9 b2", 5, "3"}, // the small ones would not help
-	} {
-		var all []victim
-		for i, dir := range strings.Fields(c.dirs) {
-			all = append(all, victim{entry{job: uint64(i + 1)}, dir[:1], room.Space{Bytes: int64(dir[1] - '0'), Files: 1}})
-		}
-		var got []string
-		for _, v := range chooseVictims(all, room.Space{Bytes: c.lack}) {
-			got = append(got, fmt.Sprint(v.job))
-		}
-		if strings.Join(got, " ") != c.want {
-			t.Errorf("%+v: got %v", c, got)
-		}
-	}
-	h := newHost(t, 100)
-	h.finish(1, "bob", 1, 5)
-	h.finish(2, "ann", 1, 4)
-	h.finish(3, "ann", 1, 4)
-	h.squeeze(3)
-	h.wantFiles("j-1/result j-3/result")
-}
-
-func TestResultsThatHaveChangedSinceTheUploadCountAsUnstored(t *testing.T) {
-	h := newHost(t, 100)
-	h.finish(1, "ann", 1, 3)
-	h.store(1)
-	h.write(1, "later", 0)
-	h.squeeze(0)
-	h.wantFiles("j-1/later j-1/result")
 }
 
 func TestAStrippedDirectoryHasItsResultsAndIsNotReused(t *testing.T) {
@@ -236,12 +195,13 @@ func TestATombstoneSaysWhyADirectoryIsGone(t *testing.T) {
 	}
 	h.must(h.Create(t.Context(), Job{Cluster: "c", Number: 4}))
 	h.write(4, "copied", 1)
-	h.store(3)
-	h.Sweep(t.Context(), time.Now().Add(90*time.Second-time.Hour))
+	h.MarkFetched(t.Context(), h.download(1, "result"))
+	h.MarkFetched(t.Context(), h.download(3, "result"))
+	h.sweepAfter(time.Hour - 150*time.Second)
 	h.squeeze(1)
 	h.want("")
 	h.restart("boot 2")
-	for job, want := range map[uint64]string{1: causeExpired.text(), 2: causeFull.text(), 3: causeStored.text(), 4: causeUnstarted.text(), 5: "no record"} {
+	for job, want := range map[uint64]string{1: causeExpired.text(), 2: causePurged.text(), 3: causeFetched.text(), 4: causeUnstarted.text(), 5: "no record"} {
 		j := Job{Cluster: "c", Number: job}
 		if gone, ok := h.Deleted(j, "box", true); !ok || !gone.All || !strings.Contains(gone.Message, want) {
 			t.Errorf("job %d: %+v, want %q", job, gone, want)
@@ -256,7 +216,7 @@ func TestATombstoneSaysWhyADirectoryIsGone(t *testing.T) {
 	}
 }
 
-func TestAStartWaitsForTheListBeforeItCostsResults(t *testing.T) {
+func TestAStartWaitsForTheListInsteadOfFailing(t *testing.T) {
 	h := newHost(t, 100)
 	h.finish(1, "bob", 1, 30)
 	h.finish(2, "ann", 40, 0)
@@ -264,12 +224,11 @@ func TestAStartWaitsForTheListBeforeItCostsResults(t *testing.T) {
 	h.Ended(2, time.Now())
 	h.Acked(2, 6)
 	need := room.Space{Bytes: 40 * unit}
-	if _, err := h.freeOnce(t.Context(), h.Roots()[0], need, ClaimLegacy); !errors.Is(err, errSettling) {
+	if err := h.freeOnce(t.Context(), h.Roots()[0], need); !errors.Is(err, errSettling) {
 		t.Errorf("before the list: %v", err)
 	}
 	h.Keep(wire.Directories{Index: 6})
-	_, err := h.free(t.Context(), h.Roots()[0], need, ClaimLegacy)
-	h.must(err)
+	h.must(h.free(t.Context(), h.Roots()[0], need))
 	h.wantFiles("j-1/result j-2/result")
 }
 

@@ -112,7 +112,7 @@ func (d *Dirs) push(ctx context.Context, dir string, request edits.Request, in i
 		return nil, err
 	}
 	if request.Write {
-		if _, err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: size, Files: int64(len(request.Files))}, ClaimNone); err != nil {
+		if err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: size, Files: int64(len(request.Files))}); err != nil {
 			return nil, err
 		}
 	}

@@ -64,8 +64,7 @@ func (d *Dirs) Count(ctx context.Context, number uint64) wire.HostResults {
 func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 	for _, root := range d.Roots() {
 		dir := filepath.Join(root, model.JobID(number))
-		info, err := os.Lstat(dir)
-		if err != nil {
+		if _, err := os.Lstat(dir); err != nil {
 			continue
 		}
 		o, size := readOrigin(dir), wire.HostResults{State: wire.ResultsCounted}
@@ -80,30 +79,10 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 				size.Bytes += f.Size
 			}
 		}
-		if isProtected(d.entryOf(dir, number, info)) {
-			size.Protected = d.withRest(ctx, dir, o.resultPaths(), size)
-		}
 		size.Fetched = d.hasVersion(ctx, dir, Version{o.allWork(), o.Fetched})
 		return size
 	}
 	return wire.HostResults{State: wire.ResultsDeleted}
-}
-
-// withRest returns size plus the listable results outside paths, or nil if there are no files.
-func (d *Dirs) withRest(ctx context.Context, dir string, paths []string, size wire.HostResults) *wire.ProtectedResults {
-	all := wire.ProtectedResults{Files: size.Files, Bytes: size.Bytes}
-	if len(paths) > 0 {
-		for f, err := range d.results(ctx, dir, Selection{Paths: paths, Part: model.PartRest}) {
-			if err == nil && f.Type == bundle.File {
-				all.Files++
-				all.Bytes += f.Size
-			}
-		}
-	}
-	if all.Files == 0 {
-		return nil
-	}
-	return &all
 }
 
 // Sizes measures an attempt's results inside and outside its --results paths. It returns nil if it

@@ -36,22 +36,20 @@ type promise struct {
 }
 
 // promise reserves space on root's disk until it is used or released, evicting files if necessary.
-func (d *Dirs) promise(ctx context.Context, root string, need room.Space, c Claim) (*promise, error) {
+func (d *Dirs) promise(ctx context.Context, root string, need room.Space) (*promise, error) {
 	for {
-		keep, err := d.free(ctx, root, need, c)
-		if err != nil {
+		if err := d.free(ctx, root, need); err != nil {
 			return nil, err
 		}
-		if p := d.tryPromise(root, need, keep); p != nil { // retry if another job took the space first
+		if p := d.tryPromise(root, need); p != nil { // retry if another job took the space first
 			return p, nil
 		}
 	}
 }
 
 // tryPromise reserves space without evicting anything. It returns nil if too little is free.
-func (d *Dirs) tryPromise(root string, need, keep room.Space) *promise {
+func (d *Dirs) tryPromise(root string, need room.Space) *promise {
 	disk, err := d.Stat(root)
-	disk = disk.Keeping(keep)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	total := d.promised[disk.Device].Plus(need)
@@ -162,8 +160,8 @@ func (d *Dirs) remove(e entry, why cause) bool {
 			d.Log.Warn("failed to record the removal of the files of a job", "dir", e.path, "err", err)
 		}
 	}
-	if why == causeFull || why == causeRoom {
-		d.Log.Warn("removed results that only this host had, because its disk is full", "dir", e.path)
+	if why == causePurged {
+		d.Log.Info("removed unfetched results that were older than keep_directories", "dir", e.path)
 	} else if why != causeExpired {
 		d.Log.Info("removed the files of a job to free space", "dir", e.path, "cause", why)
 	}
@@ -220,93 +218,4 @@ func (d *Dirs) isLeftover(path string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return strings.HasPrefix(filepath.Base(path), tempPrefix) && !d.busy[path]
-}
-
-// Sweep performs periodic cleanup, and can take minutes. It removes the unprotected directories of
-// jobs that ended before the given time, superseded directories, temporary files, and old bundles
-// and environments. It also strips duplicated inputs and syncs the directories of retryable jobs.
-func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
-	if err := d.syncForRetries(); err != nil {
-		d.Log.Warn("failed to sync the files of jobs", "err", err)
-	}
-	unlock, err := d.lockRemoval(ctx)
-	if err != nil {
-		return
-	}
-	defer unlock()
-	d.removeDrafts((*draft).isExpired)
-	r := &relief{Dirs: d}
-	for _, root := range d.Roots() {
-		// Reclaim the environment clones of finished jobs for reuse first. The loop below strips
-		// job directories down to their results, which would delete the clones.
-		eachStore([]string{root}, d.recycleClones)
-		d.removeLeftovers(ctx, root)
-		d.removeStaged(root, func(stopped time.Time) bool { return time.Since(stopped) > stageRetention })
-		for _, e := range d.list(root) {
-			if ctx.Err() != nil || !d.informed() {
-				break
-			}
-			if _, superseded := d.listedAs(e.path); superseded {
-				d.remove(e, causeReplaced)
-			} else if e.ended.Before(before) && !isProtected(e) {
-				r.expire(ctx, e)
-			} else if d.hasDuplicateInputs(ctx, e) {
-				d.strip(ctx, e, causeExpired)
-			}
-		}
-	}
-	d.sweepStores(ctx)
-	d.saveAges()
-	if err := d.cache.Sweep(ctx); err != nil {
-		d.Log.Warn("failed to clean the cache of bundles", "err", err)
-	}
-}
-
-// hasDuplicateInputs reports whether an unneeded directory still contains inputs that every later
-// job would duplicate: a service's files, or generated files sent by --mirror.
-func (d *Dirs) hasDuplicateInputs(ctx context.Context, e entry) bool {
-	o := readOrigin(e.path)
-	duplicatedPerJob := o.Serves || o.Outputs
-	if !duplicatedPerJob || d.needed(e) {
-		return false
-	}
-	if o.Stripped.IsZero() {
-		return true
-	}
-	return o.Outputs && d.measure(ctx, e).inputs // a fetch may have interrupted the stripping
-}
-
-// expire removes an expired directory once the controllers have responded to its release. They may
-// retain the results for longer, and must know that their copy is the last.
-func (r *relief) expire(ctx context.Context, e entry) {
-	if r.needed(e) {
-		return
-	}
-	if err := r.confirm(ctx, e); err == nil || errors.Is(err, ErrNotStored) {
-		r.remove(e, causeExpired)
-	}
-}
-
-// ExpireInputs deletes the inputs of jobs that ended before the given time. It can take minutes.
-func (d *Dirs) ExpireInputs(ctx context.Context, before time.Time) {
-	for _, root := range d.Roots() {
-		for _, e := range d.list(root) {
-			if e.ended.Before(before) && d.informed() && !d.needed(e) {
-				d.expireInputsOf(ctx, e)
-			}
-		}
-	}
-}
-
-func (d *Dirs) expireInputsOf(ctx context.Context, e entry) {
-	unlock, err := d.lockRemoval(ctx)
-	if err != nil {
-		return
-	}
-	defer unlock()
-	if u := d.measure(ctx, e); u.unstarted {
-		d.remove(e, causeExpired)
-	} else if u.inputs {
-		d.strip(ctx, e, causeExpired)
-	}
 }

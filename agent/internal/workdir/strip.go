@@ -34,7 +34,7 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 		if o.Cluster == j.Cluster && *o != (origin{}) { // skip the root that the job does not use
 			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
 			o.Groups, o.Serves = strings.Trim(fmt.Sprint(j.Groups), "[]"), j.Serves
-			o.KeepsAll, o.Succeeded = j.KeepsAll, false
+			o.KeepsAll = j.KeepsAll
 			o.Fetched = ""
 			o.Submitter = cmp.Or(o.Submitter, j.Submitter)
 			o.MountPoints = strings.Join(j.MountPoints, "\x00")
@@ -67,44 +67,29 @@ func (o *origin) groups() (ids []uint32) {
 // usage describes a directory's disk usage, and how much of it can be evicted.
 type usage struct {
 	total   room.Space
-	work    Selection  // selects everything that the job wrote
-	results room.Space // the space used by those files
+	results room.Space // the space used by everything that the job wrote
 	// written describes those files, and selected the ones among them that --results selects.
 	written, selected summary
-	inputs            bool // strip would delete something
-	unstarted         bool // files were copied, but the job never started
-	stored            bool // all results were uploaded
-
-	// unconfirmed is when a release request last failed. releaseDenied means that it failed with
-	// ErrNotStored, rather than going unanswered.
-	unconfirmed   time.Time
-	releaseDenied bool
-
-	// ended and marked are the mtimes of the directory and its storedMark. A change to either
-	// invalidates the measurement.
-	ended, marked time.Time
+	inputs            bool      // strip would delete something
+	unstarted         bool      // files were copied, but the job never started
+	modified          time.Time // the directory's mtime; a change invalidates the measurement
 }
 
-// isRedundant reports whether all results were uploaded, and no release has failed recently.
-func (u *usage) isRedundant() bool { return u.stored && time.Since(u.unconfirmed) > releasePause }
+// hasRest reports whether the job's files outside --results still exist.
+func (u *usage) hasRest() bool { return u.selected.stamps != "" && u.selected.files != u.written.files }
 
-// measure returns the usage of a directory that no job uses.
+// measure returns the usage of a directory in which no job runs.
 func (d *Dirs) measure(ctx context.Context, e entry) usage {
-	now := usage{ended: e.modified}
-	if info, err := os.Lstat(originFile(e.path) + storedSuffix); err == nil {
-		now.marked = info.ModTime()
-	}
 	d.mu.Lock()
 	last, known := d.measured[e.path]
 	d.mu.Unlock()
-	if known && last.ended.Equal(now.ended) && last.marked.Equal(now.marked) {
+	if known && last.modified.Equal(e.modified) {
 		return last
 	}
 	o := readOrigin(e.path)
-	now.total, now.work = sizeBelow(ctx, e.path), o.allWork()
-	now.stored, now.unstarted = d.isStored(ctx, e.path, now.work.Part), o.Unstarted
+	now := usage{total: sizeBelow(ctx, e.path), unstarted: o.Unstarted, modified: e.modified}
 	var err error
-	if now.written, now.results, err = d.summarize(ctx, e.path, now.work); err != nil { // assume that everything is a result
+	if now.written, now.results, err = d.summarize(ctx, e.path, o.allWork()); err != nil { // assume that everything is a result
 		now.results = now.total
 	}
 	now.selected = now.written
@@ -148,17 +133,19 @@ func (l links) sizeOf(info fs.FileInfo) room.Space {
 	return room.Space{Bytes: stat.Blocks * 512, Files: 1}
 }
 
-// sizeBelow returns the disk space used by dir's contents, skipping unreadable entries.
-func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
+// sizeBelow returns the disk space used by the contents of dirs, skipping unreadable entries.
+func sizeBelow(ctx context.Context, dirs ...string) (sum room.Space) {
 	seen := links{}
-	_ = filepath.WalkDir(dir, func(path string, file fs.DirEntry, err error) error { // fails only if ctx ends
-		if err == nil && path != dir {
-			if info, err := file.Info(); err == nil {
-				sum = sum.Plus(seen.sizeOf(info))
+	for _, dir := range dirs {
+		_ = filepath.WalkDir(dir, func(path string, file fs.DirEntry, err error) error { // fails only if ctx ends
+			if err == nil && path != dir {
+				if info, err := file.Info(); err == nil {
+					sum = sum.Plus(seen.sizeOf(info))
+				}
 			}
-		}
-		return ctx.Err()
-	})
+			return ctx.Err()
+		})
+	}
 	return sum
 }
 
@@ -189,13 +176,19 @@ func (d *Dirs) summarize(ctx context.Context, dir string, s Selection) (sum summ
 	return sum, size, nil
 }
 
-// strip deletes all but the results in a directory, unless it is needed. The caller holds
+// The parts that strip can keep.
+const (
+	keepWritten = model.PartAll   // everything that the job wrote
+	keepResults = model.PartPaths // only what --results selects
+)
+
+// strip deletes all but a part of the results in a directory, unless it is needed. The caller holds
 // d.removing.
-func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
-	o, root, err := d.beginStrip(e, why)
+func (d *Dirs) strip(ctx context.Context, e entry, why cause, keep model.Part) {
+	o, root, err := d.beginStrip(e, why, keep)
 	interrupted := false
 	if root != nil {
-		err = d.removeInputs(ctx, e, root, o.allWork(), o.Cwd)
+		err = d.removeInputs(ctx, e, root, Selection{Paths: o.resultPaths(), Part: keep}, o.Cwd)
 		interrupted = d.InUse(e.job)
 		_ = root.Close() // nothing was written through it
 		if !d.InUse(e.job) {
@@ -217,16 +210,16 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 }
 
 // beginStrip marks a directory as stripped, and opens it. The root is nil if the directory is needed.
-func (d *Dirs) beginStrip(e entry, why cause) (origin, *os.Root, error) {
+func (d *Dirs) beginStrip(e entry, why cause, keep model.Part) (origin, *os.Root, error) {
 	d.names.Lock()
 	defer d.names.Unlock()
 	o := readOrigin(e.path)
 	if !d.idle(e) {
 		return o, nil, nil
 	}
-	if o.Stripped.IsZero() {
+	if o.Stripped.IsZero() || (keep == keepResults && !o.RestDeleted) {
 		table := d.Table()
-		o.StrippedFor = why
+		o.StrippedFor, o.RestDeleted = why, keep == keepResults
 		o.Cluster, o.Stripped, o.StrippedIn = cmp.Or(o.Cluster, table.Cluster), time.Now().UTC(), table.Generation
 		if err := overwriteOrigin(e.path, o); err != nil {
 			return o, nil, err

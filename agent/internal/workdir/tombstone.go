@@ -29,11 +29,10 @@ type cause string
 
 const (
 	causeExpired   cause = "expired"   // the retention period ended
+	causePurged    cause = "purged"    // see Dirs.Purge
 	causeUnstarted cause = "unstarted" // the job never started
-	causeStored    cause = "stored"    // space was needed, and the results were uploaded
 	causeFetched   cause = "fetched"   // space was needed, and the owner has downloaded the results
-	causeFull      cause = "full"      // the disk was below the reserve
-	causeRoom      cause = "room"      // space was needed for a job that had no other host
+	causeFull      cause = "full"      // space was needed; version 0.10.0 also removed results for it
 	causeReplaced  cause = "replaced"  // a later attempt received the files
 	causeOwner     cause = "owner"     // see Dirs.Delete
 	causeAdmin     cause = "admin"
@@ -131,21 +130,17 @@ func dateOf(t time.Time) string { return t.UTC().Format("2006-01-02 at 15:04 UTC
 func (c cause) text() string {
 	switch c {
 	case causeExpired:
-		return "the time for which it keeps those of finished jobs was over (keep_directories)"
-	case causeStored:
-		return "its disk was nearly full and the controllers had stored the results"
+		return "the time for which it keeps those of finished jobs was over"
+	case causePurged:
+		return "its operator has limited how long it keeps results (keep_directories)"
 	case causeFetched:
 		return "it needed disk space and the owner had fetched all the results"
-	case causeRoom:
-		return "its disk was full, and a job that had no other host needed the room"
 	case causeReplaced:
 		return "a later attempt had got its files"
 	case causeOwner:
 		return "its owner ran rc files --delete"
 	case causeAdmin:
 		return "an administrator ran rc files --delete"
-	case causeFull:
-		return "its disk was full; to keep results, submit jobs with --results"
 	}
 	return "its disk was nearly full"
 }

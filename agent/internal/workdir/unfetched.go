@@ -115,7 +115,9 @@ func (d *Dirs) Paused(ctx context.Context, root string) []string {
 // surveyDisk returns the unfetched directories on a disk, and the space that would be free without
 // replaceable data.
 func (d *Dirs) surveyDisk(ctx context.Context, disk room.Disk) (all []Unfetched, free room.Space) {
-	all, free = d.survey(ctx, d.rootsOn(disk))
+	roots := d.rootsOn(disk)
+	all, free = d.survey(ctx, roots)
+	free = free.Plus(d.unusedEnvironments(ctx, roots))
 	if d.isOn(disk, d.cacheDir()) {
 		free.Bytes += d.cache.Usage().Bytes
 	}
@@ -166,10 +168,17 @@ func (d *Dirs) stateOf(e entry, u usage) state {
 	case u.selected.empty:
 		return restUnfetched
 	case mark != "" && mark == u.selected.stamps:
-		if u.selected.files == u.written.files {
-			return fetched
+		if u.hasRest() || u.written.stamps == "" {
+			return restUnfetched
 		}
-		return restUnfetched
+		return fetched
 	}
 	return unfetched
+}
+
+// currentState is like stateOf, but lists the directory again. Call it before a removal, because a
+// file can change without invalidating the last measurement.
+func (d *Dirs) currentState(ctx context.Context, e entry) state {
+	d.forget(e.path)
+	return d.stateOf(e, d.measure(ctx, e))
 }

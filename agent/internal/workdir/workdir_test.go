@@ -49,7 +49,6 @@ func (h *host) restart(boot string) {
 	var err error
 	h.Dirs, err = Open(h.t.Context(), Config{
 		DataDir: filepath.Join(h.base, "data"), BootID: boot, Log: slog.New(slog.DiscardHandler), Stat: h.stat,
-		Sync:    func(string) error { return nil },
 		InUse:   func(job uint64) bool { _, ok := h.running.Load(job); return ok },
 		Unacked: func(job uint64) bool { _, ok := h.unacked.Load(job); return ok },
 		Table:   func() Table { return Table{"c", h.generation.Load()} },
@@ -88,7 +87,7 @@ func (h *host) bundle(job uint64, name string, units int) Bundle {
 	for object := range slices.Chunk(contents(name, units), unit) {
 		m.Data = append(m.Data, add(object))
 	}
-	return Bundle{Job: Job{Cluster: "c", Number: job, Claim: ClaimLegacy}, Owner: "ann", ID: add(m.Encode()).Sum, Fetch: func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
+	return Bundle{Job: Job{Cluster: "c", Number: job}, Owner: "ann", ID: add(m.Encode()).Sum, Fetch: func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
 		h.fetched.Add(1)
 		return objects[sum], ctx.Err()
 	}}
@@ -276,6 +275,7 @@ func TestADirectoryWaitsADayForARetry(t *testing.T) {
 			job := Job{Cluster: "c", Number: 1}
 			h.must(h.Create(h.t.Context(), job))
 			h.must(os.WriteFile(filepath.Join(h.Path(job), "data"), contents("a", 30), 0o600))
+			h.must(h.RecordCopied(h.t.Context(), job))
 			h.Started(1, true)
 		},
 	} {
@@ -393,7 +393,7 @@ func TestDirectoriesWithoutPermissionsAreRemoved(t *testing.T) {
 	dir, outside := h.Path(Job{Number: 1}), filepath.Join(h.base, "outside")
 	h.must(errors.Join(os.MkdirAll(dir+"/a/b/c", 0o700), os.Mkdir(outside, 0o500), os.Symlink(outside, dir+"/a/link")))
 	h.must(errors.Join(os.Chmod(dir+"/a/b", 0), os.Chmod(dir+"/a", 0o500)))
-	h.Sweep(t.Context(), time.Now().Add(time.Hour))
+	h.Purge(t.Context(), time.Now().Add(time.Hour))
 	h.want("")
 	if info, err := os.Stat(outside); err != nil || info.Mode().Perm() != 0o500 {
 		t.Errorf("the target of a link: %v, %v", info, err)
