@@ -109,8 +109,9 @@ type Config struct {
 	// KeepJobs and KeepBytes limit the stored data of jobs whose outcome is acked.
 	KeepJobs  int   `yaml:"keep_jobs"`
 	KeepBytes int64 `yaml:"keep_bytes" unit:"bytes"`
-	// KeepDirectories is how long the directory of a finished job stays if the disk has room.
-	// 0: model.DefaultKeepResults for its results, and DefaultKeepDirectories for its other files.
+	// KeepDirectories is how long the directory of a finished job stays, even if nobody has fetched
+	// its results. If it is 0, unfetched results stay, inputs expire after DefaultKeepDirectories,
+	// and everything else after model.DefaultKeepResults.
 	KeepDirectories time.Duration `yaml:"keep_directories"`
 	// Installed is set if the configuration comes from InstalledFile.
 	Installed bool `yaml:"-"`

@@ -78,7 +78,7 @@ func (d Disk) Reserve() Space {
 	return Space{max(d.keep.Bytes, min(reserve, d.Size.Bytes/share)), max(d.keep.Files, min(reserveFiles, d.Size.Files/share))}
 }
 
-// HostReserve returns the free space below which an agent deletes results that exist nowhere else.
+// HostReserve returns the free space below which an agent deletes all replaceable data.
 func (d Disk) HostReserve() Space {
 	return Space{min(maxReserve, d.Size.Bytes/share), min(reserveFiles, d.Size.Files/share)}
 }
@@ -90,7 +90,7 @@ func (d Disk) Headroom() Space {
 }
 
 // Comfortable returns the free space below which a host warns. It is at least twice HostReserve, so that
-// even a small disk warns before results are evicted.
+// even a small disk warns in time.
 func (d Disk) Comfortable() Space {
 	return Space{max(d.Headroom().Bytes, 2*d.HostReserve().Bytes), 2 * d.HostReserve().Files}
 }

@@ -13,11 +13,11 @@
 //	room-j-N                a copy job's requests for disk space; see package room
 //	tmp-RANDOM              a directory that is being made or removed, or a draft (draft.go)
 //
-// Incoming files must never use the disk reserve defined by package room. Under disk pressure,
-// replaceable data is evicted before results (pressure.go). The package must never evict the only
-// copy of results if that would not free enough space, or remove a directory that a job uses or the
-// leader lists (keep.go).
+// Incoming files must never use the disk reserve defined by package room. Under disk pressure, only
+// replaceable data is evicted (pressure.go). The package must never delete unfetched results
+// (unfetched.go) unless a user or the operator has asked for it, or remove a directory that a job
+// uses or the leader lists (keep.go).
 //
 // Start with Dirs.Prepare in bundle.go. copy.go creates directories for file transfer jobs, and
-// space.go removes directories.
+// expiry.go removes old files.
 package workdir

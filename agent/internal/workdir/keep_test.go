@@ -7,7 +7,7 @@ import (
 	"rcd/wire"
 )
 
-// expire removes all directories that are not protected.
+// expire removes all directories that are neither needed nor unfetched.
 func (h *host) expire() { h.Sweep(h.t.Context(), time.Now().Add(time.Hour)) }
 
 // retried makes the directories of jobs that look as if a retry followed.

@@ -341,7 +341,7 @@ func (d *Dirs) readMark(dir string) (mark storedMark) {
 }
 
 // markStored records that one part of dir's results was uploaded at version v. Losing the mark only
-// makes the host retain the results for longer.
+// makes the host retain an earlier attempt's directory for longer.
 func (d *Dirs) markStored(dir string, v Version) error {
 	d.names.Lock() // both parts' uploads can finish concurrently
 	defer d.names.Unlock()
