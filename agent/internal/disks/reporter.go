@@ -48,8 +48,6 @@ type Place struct {
 	User  *proc.User // nil for the agent's own user
 	Dir   string     // absolute
 	Holds []string   // see wire.Disk
-	// Submitter is the user whose job could write to a watched directory.
-	Submitter string
 }
 
 // place is a Place with its last measurement.
@@ -62,7 +60,6 @@ type place struct {
 	next      time.Time
 	disk      *fileserver.Disk // the last successful measurement; nil if there is no disk to report
 	hangs     string           // the mount point, while the file system does not respond
-	device    uint64           // disk.Device, retained while an idle automount is skipped
 
 	// surveyedFree and surveyedLow describe the disk when the last finished survey began.
 	surveyed, surveyedLow bool
@@ -163,14 +160,12 @@ func (p *place) record(found fileserver.Finding, disk *fileserver.Disk, isFixed 
 	switch {
 	case found.State == fileserver.Unresponsive && found.Point != "":
 		p.hangs = found.Point
-	case found.State == fileserver.LeftAlone:
+	case found.State == fileserver.LeftAlone, disk == nil, disk.Mount.Personal, !found.Exists && !isFixed:
 		p.disk = nil
-	case disk == nil, disk.Mount.Personal, !found.Exists && !isFixed:
-		p.disk, p.device = nil, 0
 	case disk.Mount.ReadOnly && !isFixed: // jobs cannot fill it, and an image such as squashfs is always full
-		p.disk, p.device = nil, 0
+		p.disk = nil
 	default:
-		p.disk, p.device = disk, disk.Device
+		p.disk = disk
 	}
 	pause := min(pauseFactor*time.Since(began), usageEvery)
 	if p.disk == nil || p.disk.Mount.Share != "" {

@@ -189,16 +189,13 @@ func TestAShareWithoutFreeSpaceIsFullUnlessItIsReadOnly(t *testing.T) {
 
 func TestAnIdleHostReportsALowAutomountUntilItHasSpace(t *testing.T) {
 	withHost(t, func(t *testing.T, h *host) {
-		h.Watch(Place{Dir: "/home/datasets", Holds: []string{wire.HoldsVolumes}, Submitter: "ann"})
+		h.Watch(Place{Dir: "/home/datasets", Holds: []string{wire.HoldsVolumes}})
 		h.after(2*usageEvery, func() { h.free[homeDisk] = 150 })
 		if disks := h.after(time.Hour, func() { h.idle = true }); len(disks) != 2 || !disks[1].IsLow() {
 			t.Errorf("got %+v, want the low share", disks)
 		}
 		if disks := h.after(2*usageEvery, func() { h.free[homeDisk] = 900 }); len(disks) != 1 {
 			t.Errorf("got %+v, want only the data disk", disks)
-		}
-		if got := h.Writers(room.Disk{Device: homeDisk}); !slices.Equal(got, []string{"ann"}) {
-			t.Errorf("the skipped disk has the writers %q, want ann", got)
 		}
 	})
 }

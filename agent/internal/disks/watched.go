@@ -11,19 +11,16 @@ import (
 	"slices"
 	"time"
 
-	"rcd/agent/internal/inventory"
 	"rcd/agent/proc"
 	"rcd/internal/clock"
 	"rcd/internal/durable"
-	"rcd/internal/room"
 	"rcd/wire"
 )
 
 // A watched directory is a writable volume with a custom --dir, which the volume inventory does not
-// list. Its disk is reported, and cleanup spares other users' results on that disk.
+// list. Its disk is reported.
 
-// Up to maxWatched directories are watched, each for watchFor after its last job started. Neither
-// limit applies to a directory that shares a disk with a fixed place, such as the job directories.
+// Up to maxWatched directories are watched, each for watchFor after its last job started.
 const (
 	maxWatched = 32
 	watchFor   = 7 * 24 * time.Hour
@@ -31,10 +28,9 @@ const (
 
 // savedWatch is the stored form of a watched directory; see RestoreWatched.
 type savedWatch struct {
-	Dir       string     `json:"dir"`
-	Submitter string     `json:"submitter"`
-	User      *proc.User `json:"user,omitempty"`
-	Expires   time.Time  `json:"expires"`
+	Dir     string     `json:"dir"`
+	User    *proc.User `json:"user,omitempty"`
+	Expires time.Time  `json:"expires"`
 }
 
 // Watch adds the disk of a directory that the volume inventory does not cover. It does not block.
@@ -45,51 +41,18 @@ func (r *Reporter) Watch(p Place) {
 	r.unsaved = true
 }
 
-// watch adds or renews a watched directory. Each submitter gets a separate place, even for the same
-// directory. The caller holds mu.
+// watch adds or renews a watched directory. The caller holds mu.
 func (r *Reporter) watch(p Place, expires time.Time) {
-	watched := r.setPlace(fmt.Sprintf("watched %q %s", p.Submitter, p.Dir), p)
+	watched := r.setPlace("watched "+p.Dir, p)
 	watched.expires = expires
 	if watched.disk == nil {
 		watched.next = time.Time{} // the directory may exist by now
 	}
 }
 
-// Writers returns the users with a watched directory that is on disk, or has not been measured yet.
-// It does not block.
-func (r *Reporter) Writers(disk room.Disk) (users []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range r.places {
-		if p.Submitter != "" && p.mayBeOn(disk) {
-			users = append(users, p.Submitter)
-		}
-	}
-	return users
-}
-
-func (p *place) mayBeOn(disk room.Disk) bool {
-	if p.disk == nil {
-		return p.next.IsZero() || p.device == disk.Device
-	}
-	return inventory.SharesSpace(disk, p.disk.Device, p.disk.Free.Bytes)
-}
-
 // expireWatched applies watchFor and maxWatched. The caller holds mu.
 func (r *Reporter) expireWatched(now time.Time) {
-	var fixed []room.Disk
-	for _, p := range r.places {
-		if p.rank < r.fixed && p.disk != nil {
-			fixed = append(fixed, p.disk.Disk)
-		}
-	}
-	if fixed == nil { // the first measurements have not finished
-		return
-	}
-	keys := slices.DeleteFunc(slices.Collect(maps.Keys(r.places)), func(key string) bool {
-		p := r.places[key]
-		return p.expires.IsZero() || slices.ContainsFunc(fixed, p.mayBeOn)
-	})
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(r.places)), func(key string) bool { return r.places[key].expires.IsZero() })
 	slices.SortFunc(keys, func(a, b string) int { return r.places[b].expires.Compare(r.places[a].expires) })
 	for i, key := range keys {
 		if i >= maxWatched || now.After(r.places[key].expires) {
@@ -117,7 +80,7 @@ func (r *Reporter) RestoreWatched(file string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range saved {
-		r.watch(Place{User: s.User, Dir: s.Dir, Holds: []string{wire.HoldsVolumes}, Submitter: s.Submitter}, s.Expires)
+		r.watch(Place{User: s.User, Dir: s.Dir, Holds: []string{wire.HoldsVolumes}}, s.Expires)
 	}
 	return nil
 }
@@ -153,7 +116,7 @@ func (r *Reporter) takeUnsaved() (saved []savedWatch, changed bool) {
 	r.unsaved = false
 	for _, p := range r.places {
 		if !p.expires.IsZero() {
-			saved = append(saved, savedWatch{p.Dir, p.Submitter, p.User, p.expires})
+			saved = append(saved, savedWatch{p.Dir, p.User, p.expires})
 		}
 	}
 	return saved, true

@@ -28,11 +28,6 @@ type measurement struct {
 // measure starts a walk, unless one is running or the last is still valid.
 // It returns the cache entry and, while a walk is running, a channel that is closed when it ends.
 func (inv *Inventory) measure(account string, home Home, f volumedir.Found) (*measurement, <-chan struct{}) {
-	return inv.measureAgain(account, home, f, 0)
-}
-
-// measureAgain is like measure, but ignores the cached size if the last walk took less than quick.
-func (inv *Inventory) measureAgain(account string, home Home, f volumedir.Found, quick time.Duration) (*measurement, <-chan struct{}) {
 	state := inv.stateOf(account)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
@@ -41,7 +36,7 @@ func (inv *Inventory) measureAgain(account string, home Home, f volumedir.Found,
 		m = &measurement{of: f}
 		state.sizes[f.Dir] = m
 	}
-	if m.done != nil || (m.took >= quick && time.Since(m.at) < pauseFactor*m.took) {
+	if m.done != nil || time.Since(m.at) < pauseFactor*m.took {
 		return m, m.done
 	}
 	m.done = make(chan struct{})
