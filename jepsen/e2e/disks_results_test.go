@@ -100,19 +100,24 @@ func TestASweepOnASmallDiskCostsNoResults(t *testing.T) {
 	c.WaitReady(4)
 }
 
-func TestAFullHostWarnsAndThenDeletesFromTheUserWhoHasTheMost(t *testing.T) {
+func TestAFullHostWarnsAndKeepsEverybodysResults(t *testing.T) {
 	t.Parallel()
 	c, small := startSmall(t, 200)
 	p := newProject(t, 1000)
 	model := c.submit(p.onSmall("gpu0", "echo weights > model; head -c 20M /dev/zero > more", "--as", "bob")...)
-	large := c.submit(p.onSmall("gpu0", "head -c 50M /dev/zero > out")...)
+	large := c.submit(p.onSmall("gpu0", "echo 1 > step; head -c 50M /dev/zero > out")...)
 	c.MustRC("wait", model, large)
 	leave(t, small, 15)
-	c.statusHas("of 2 finished jobs", true)
+	c.statusHas("small's disk is nearly full", true)
 	leave(t, small, 5)
-	c.statusHas("small's disk", false)
+	c.statusHas("small's disk is full", true)
+	c.waitFiles(small, "j-*/data", 0)
 	c.wantResult(model+":model", "weights\n", "--as", "bob")
-	c.wantRefusal("because its disk was full", "cp", large+":out", t.TempDir())
+	c.wantResult(large+":step", "1\n")
+
+	c.MustRC("files", large, "--delete")
+	c.statusHas("small's disk", false)
+	c.wantRefusal("its owner ran rc files --delete", "cp", large+":out", t.TempDir())
 	c.MustRC("cp", large+":/tmp/other5", t.TempDir())
 }
 
@@ -163,7 +168,7 @@ func leave(t *testing.T, host *Proc, percent int64) {
 	}
 }
 
-func TestAFullHostKeepsLastCopiesAndStopsIfDeletingFreesNothing(t *testing.T) {
+func TestOnAFullHostOnlyFilesOutsideOfResultsExpire(t *testing.T) {
 	t.Parallel()
 	c, small := startSmall(t, 200)
 	p := newProject(t, 1000)
@@ -175,25 +180,18 @@ func TestAFullHostKeepsLastCopiesAndStopsIfDeletingFreesNothing(t *testing.T) {
 	c.MustRC("kill", stopped)
 	done := c.submit(p.onSmall("gpu0", train+"mv ckpt step out", "--results", "out")...)
 	c.MustRC("wait", done)
+	c.waitStored(true, done)
 
 	leave(t, small, 6)
-	files(done, 0)
-	c.wantResult(done+":out/log", "loss\n")
-	c.waitJob(c.submit(newProject(t, 25<<20).onSmall("gpu1", "true", "--as", "bob")...), "failed")
+	files("j-*/data", 0)
+	files(done+"/out/ckpt", 1) // although the controllers store a copy
 	c.wantResult(failed+":step", "60\n")
 	c.wantResult(stopped+":step", "60\n")
 
-	c.ageDirectories(small, 25*time.Hour, failed, stopped) // no longer protected
-	for _, path := range files("j-*/ckpt", 2) {            // an open file keeps its blocks, as a snapshot does
-		f, err := os.Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = f.Close() })
-	}
-	leave(t, small, 5)
-	c.statusHas("snapshots", true)
-	files("j-*/ckpt", 1)
+	c.ageDirectories(small, 31*24*time.Hour, failed, stopped, done)
+	files("j-*/ckpt", 0)
+	files("j-*/out/log", 3)
+	files(done+"/out/ckpt", 1)
 }
 
 func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *testing.T) {
@@ -202,7 +200,7 @@ func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *t
 	p := newProject(t, 1000)
 	job := c.submit(p.onSmall("gpu0", "mkdir out; echo loss > out/log; echo 60 > step; cat /dev/zero > ckpt", "--results", "out")...)
 	advice := "rc files " + job + " --delete"
-	c.says(t, 1, []string{"3 files", advice}, "wait", job)
+	c.says(t, 1, nil, "wait", job)
 	c.statusHas(job+" uses ", true)
 	c.statusHas("--delete", false)
 	c.wantResult(job+":step", "60\n")
@@ -216,20 +214,17 @@ func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *t
 	c.wantResult(job+":out/log", "loss\n")
 	c.says(t, 0, []string{"ran rc files --delete"}, "files", job)
 	c.statusHas("small's disk", false)
-	little := c.submit(p.onSmall("gpu0", "echo 1 > step; exit 3")...)
-	if _, stderr, code := c.exitOf("", "wait", little); code != 3 || strings.Contains(stderr, "--delete") {
-		t.Errorf("rc wait exits with %d for a job with small results, want 3 and no advice to delete them:\n%s", code, stderr)
-	}
 }
 
-func TestAnOldLastCopyMakesRoomForAJobWithoutAnotherHost(t *testing.T) {
+func TestAJobWaitsForTheRoomOfOldResults(t *testing.T) {
 	t.Parallel()
 	c, small := startSmall(t, 100)
-	model := c.submit(newProject(t, 1000).onSmall("gpu0", "head -c 60M /dev/zero > model")...)
+	model := c.submit(newProject(t, 1000).onSmall("gpu0", "echo 1 > step; head -c 60M /dev/zero > model")...)
 	c.MustRC("wait", model)
-	run := newProject(t, 40<<20).onSmall("gpu1", "true", "--as", "bob")
-	c.waitJob(c.submit(run...), "failed")
-	c.ageDirectories(small, 8*24*time.Hour, model)
-	c.MustRC("wait", c.submit(run...))
-	c.wantRefusal("no other host", "cp", model+":model", t.TempDir())
+	c.ageDirectories(small, 400*24*time.Hour, model)
+	waiting := c.submit(newProject(t, 40<<20).onSmall("gpu1", "true", "--as", "bob")...)
+	c.waitPrinted("unfetched results", "why", waiting)
+	c.wantResult(model+":step", "1\n")
+	c.MustRC("files", model, "--delete")
+	c.MustRC("wait", waiting)
 }

@@ -89,21 +89,19 @@ func (s *site) queueSweep(u colleague, size int) string {
 }
 
 func (s *site) fillDiskWithVolumes() symptom {
-	// The model is large, because the host's cleanup spares results that use less than a tenth of
-	// the disk.
-	model := s.train(s.ann, "-d node2:gpu0 --profile none --sync .", "head -c 45000000 /dev/urandom >model.pt")
+	model := s.train(s.ann, "-d node2:gpu0 --profile none --sync .", "head -c 8000000 /dev/urandom >model.pt")
 	s.ann.must("rc wait " + model)
 	s.bob.must("rc volume add runs --on node2 --outputs")
 	disk, err := room.Stat(s.Hosts[1].DataDir)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	// With 14% free, the host warns, but does not delete results yet.
+	// With 8% free, the disk counts as full.
 	const checkpoints = 4
-	size := (disk.Free.Bytes - disk.Size.Bytes*14/100) / checkpoints
+	size := (disk.Free.Bytes - disk.Size.Bytes*8/100) / checkpoints
 	job := s.train(s.bob, "", fmt.Sprintf("for n in $(seq %d); do head -c %d /dev/zero >runs/epoch-$n.pt; done", checkpoints, size))
 	s.bob.must("rc wait " + job)
-	return symptom{code: wire.AlarmHostDisk, subject: "node2", names: []string{"node2", "bob"}, innocent: model, details: []string{"ann's " + model}}
+	return symptom{code: wire.AlarmHostDisk, subject: "node2", names: []string{"node2", "bob"}, innocent: model}
 }
 
 func (s *site) floodWithReads() symptom {
