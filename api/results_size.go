@@ -53,7 +53,7 @@ func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.
 		return wire.HostResults{}, err
 	}
 	size, err := frame.HostResults()
-	if err == nil && size.State == wire.ResultsCounted && job.State.Terminal() && run.EndedAtMS != 0 {
+	if err == nil && size.State == wire.ResultsCounted && job.State.Terminal() && run.EndedAtMS != 0 && size.KeptMS != 0 {
 		size.Until = new(wireTime(v.TimeAfter(run.EndedAtMS, size.KeptMS)))
 	}
 	if !job.State.Terminal() || job.State == model.JobSucceeded || size.KeptMS < model.ProtectedFor.Milliseconds() {

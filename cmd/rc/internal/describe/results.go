@@ -81,9 +81,9 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 		default:
 			add(name, "%sonly on %s; list: rc files %s", sizeOnHosts(there), hostsText(w.Hosts), job.ID)
 			if there.Until != nil {
-				add("kept there", "until %s, if the disk has space", human.FullTime(there.Until))
+				add("kept there", "until %s (keep_directories)", human.FullTime(there.Until))
 			} else if client.Terminal(job) {
-				add("kept there", "%s after it ends (keep_directories)", hostRetention(job))
+				add("kept there", "%s", resultsRetention)
 			}
 		}
 	}

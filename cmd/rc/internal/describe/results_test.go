@@ -20,7 +20,7 @@ func TestJobShowsWhereItsResultsAreAndUntilWhen(t *testing.T) {
 	}{
 		{"succeeded", wire.Work{Hosts: box, Stored: &wire.StoredResults{Files: 2, Bytes: 1500, Complete: true, Until: &until}}, `2 files, 1.5 kB, on the controllers.*2030-01-03`, "only on"},
 		{"succeeded", wire.Work{Hosts: box, Stored: &wire.StoredResults{Complete: true}}, `results +no files`, "until"},
-		{"killed", wire.Work{Hosts: box}, `/files/j-3 on host box.*only on host box.*keep_directories`, "controllers"},
+		{"killed", wire.Work{Hosts: box}, `/files/j-3 on host box.*only on host box.*until they are fetched`, "controllers"},
 		{"killed", wire.Work{Hosts: box, OnHosts: &wire.HostResults{State: wire.ResultsCounted, Files: 2, Bytes: 1500, Until: &until}}, `2 files, 1.5 kB, only on host box.*until 20`, "7 days"},
 		{"killed", wire.Work{Hosts: box, OnHosts: &wire.HostResults{State: wire.ResultsDeleted}}, `deleted from host box`, "only on"},
 		{"running", wire.Work{Hosts: box, Stored: older}, `1.5 kB, on the controllers since 1h ago.*only on host box`, "until"},

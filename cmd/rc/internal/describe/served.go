@@ -40,13 +40,11 @@ func Size(files, bytes int64) string {
 
 func restSize(w *wire.Work) string { return Size(w.Sizes.RestFiles, w.Sizes.RestBytes) }
 
-// hostRetention returns how long a host keeps the results of a finished job.
-func hostRetention(job *wire.Job) string {
-	if !job.Work.Served {
-		return "by default for 7 days"
-	}
-	return "by default for 30 days"
-}
+// These texts say how long a host keeps a finished job's results, and its files outside --results.
+const (
+	resultsRetention = "by default until they are fetched or deleted"
+	restRetention    = "by default for 30 days"
+)
 
 // RestText returns the size of the rest of a job, where it is and for how long; "" if it has none.
 func RestText(job *wire.Job) string {
@@ -68,7 +66,7 @@ func RestText(job *wire.Job) string {
 	case w.RestUploading:
 		return size + ", on " + hosts + ", and being stored"
 	case client.Terminal(job):
-		return size + ", only on " + hosts + ", " + hostRetention(job) + earlier
+		return size + ", only on " + hosts + ", " + restRetention + earlier
 	}
 	return size + ", only on " + hosts + earlier
 }
@@ -112,7 +110,7 @@ func servedAtEnd(job *wire.Job) string {
 	if w.Sizes != nil {
 		size = " (" + Size(w.Sizes.Files, w.Sizes.Bytes) + ")"
 	}
-	return fmt.Sprintf("its results%s stay on %s, %s, because %s", size, hostsText(w.Hosts), hostRetention(job), w.UnsavedText)
+	return fmt.Sprintf("its results%s stay on %s, %s, because %s", size, hostsText(w.Hosts), resultsRetention, w.UnsavedText)
 }
 
 // servedRows returns the details about the rest, the last rc save and the fetch of a job with Work.
