@@ -63,7 +63,7 @@ func (d *Dirs) survey(ctx context.Context, roots []string) (all []Unfetched, spa
 				spare = spare.Plus(reclaimable)
 			}
 			state := d.stateOf(e, u)
-			if state < restUnfetched {
+			if state < restUnfetched || !isDir(e.path) { // a removal during the measurement looks like unreadable results
 				continue
 			}
 			run := o.runIn(e.path)
