@@ -42,8 +42,22 @@ func (a *agent) serveResults(j *job) {
 	a.wait.Go(func() {
 		ctx, cancel := a.contextOf(j)
 		defer cancel()
+		if pipe := a.memoryPipe(j); pipe != "" {
+			spec := j.handle.Spec()
+			w := a.workdirOf(&spec.StartJob, config.Account{User: spec.User})
+			w.Number = j.filesOf // a shim does not store it
+			a.files.ServeResultsAt(ctx, pipe, a.files.Path(w), a.settings().KeepDirectories)
+			return
+		}
 		a.files.ServeResults(ctx, j.filesOf, j.job, a.settings().KeepDirectories)
 	})
+}
+
+// removeResultsPipe deletes the pipe of an ended copy from memory. Package workdir deletes those on disk.
+func (a *agent) removeResultsPipe(j *job) {
+	if pipe := a.memoryPipe(j); pipe != "" {
+		_ = os.Remove(pipe) // it may have been read, or never created
+	}
 }
 
 // sendResultsSize sends the size of the results in the directory with a number.
