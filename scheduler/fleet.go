@@ -48,6 +48,8 @@ type slot struct {
 	fetches bool // its agent has model.ProtocolServed
 	card    card
 
+	pausedUsers []string // see Scheduler.pauseUsers
+
 	// Copies from the row, because a reservation that moves to another job reads them for all devices.
 	inPool    bool
 	freeAtMS  int64 // see freeAt

@@ -23,6 +23,7 @@ type oracle struct {
 	fill    bool // see Scheduler.FillUnknown
 	gpus    bool // see Scheduler.Hardware, LastResort and Racks
 	large   bool // see Scheduler.LargeJobs
+	pauses  bool // see Scheduler.PausesUsers
 
 	turns   bool
 	agingMS int64
@@ -500,7 +501,7 @@ func (o *oracle) fits(j *model.Job, d *model.Device) bool {
 	if d.MaxRuntimeS > 0 && j.RuntimeRequested && j.MaxRuntimeS > d.MaxRuntimeS {
 		return false
 	}
-	if tooOld(j, d) || !o.admits(j, d) {
+	if tooOld(j, d) || !o.admits(j, d) || o.pausesSubmitter(j, d) {
 		return false
 	}
 	if j.Pinned != "" {
@@ -558,6 +559,8 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 		}
 		o.drawRules(t)
 		o.configure(s)
+		o.pauses = rapid.Bool().Draw(t, "pauses users")
+		s.Abilities, s.PausesUsers = o.pauses, o.pauses
 		number := uint64(0)
 		for range rapid.IntRange(1, 30).Draw(t, "passes") {
 			o.nowMS += rapid.SampledFrom([]int64{0, 1000, 60_000}).Draw(t, "later")
@@ -565,11 +568,13 @@ func TestPlacesLikeAFullPass(t *testing.T) {
 				switch rapid.IntRange(0, 7).Draw(t, "change") {
 				case 0:
 					d := draw.Device(t, rapid.IntRange(0, 11).Draw(t, "id"))
+					drawPausedUsers(t, d)
 					o.put(d)
 					s.PutDevice(d)
 				case 1, 2, 3:
 					number++
 					j := draw.Job(t, number)
+					drawFiles(t, j)
 					if o.turns {
 						o.drawPlace(t, j)
 					}

@@ -22,9 +22,9 @@ func (s *Scheduler) hasChoice(c *class, b *band) bool {
 	return b.choice
 }
 
-// separate gives a user's jobs their own classes when a device is paused for that user. In a shared
-// band, the user's blocked job would hide other users' jobs that could start. The classes stay
-// separate, so the queue is scanned only once per user.
+// separate gives a user's jobs their own classes when a device or host is paused for that user. In
+// a shared band, the user's blocked job would hide other users' jobs that could start. The classes
+// stay separate, so the queue is scanned only once per user.
 func (s *Scheduler) separate(name string) {
 	if s.users.of(name) != nil {
 		return

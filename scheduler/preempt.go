@@ -140,9 +140,9 @@ func (s *Scheduler) claimChanged(d *model.Device) {
 func (s *Scheduler) Matches(j *model.Job, device string) bool {
 	slot, known := s.fleet.slot(device)
 	t, _ := s.targetOf(j)
-	only := s.classNeeds(j).only
+	c := newClass(t, s.classNeeds(j), s.users.of(j.Submitter))
 	matches := known && (j.Pinned != "" || t.matched.has(slot))
-	return matches && !s.fleet.bars(&only, slot) && !s.fleet.isFullFor(t, slot)
+	return matches && !s.fleet.bars(c, slot) && !s.fleet.isFullFor(t, slot)
 }
 
 // signalAt returns the earliest uptime at which the job on an open device can be signalled.

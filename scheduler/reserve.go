@@ -396,7 +396,7 @@ func (f *fleet) countHosts(needs needs, counts func(slot int) bool) (hosts int) 
 
 // couldUse reports whether a device of the pool could run the jobs of a band when it is free.
 func (s *Scheduler) couldUse(c *class, b *band, slot int) bool {
-	return s.suits(c, b, slot) && (!c.restricted || !s.fleet.bars(&c.needs.only, slot) && !s.shuns(c, b, slot))
+	return s.suits(c, b, slot) && (!c.restricted || !s.fleet.bars(c, slot) && !s.shuns(c, b, slot))
 }
 
 // canReserve is couldUse without the devices that never become free.

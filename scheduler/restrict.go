@@ -11,8 +11,8 @@ import (
 
 // Three rules keep a job off devices that match its selector. From strongest to weakest:
 //
-//   - A job never uses a host that has refused it, lacks a required ability, cannot fetch its
-//     files, or belongs to a group that does not admit it (bars).
+//   - A job never uses a host that has refused it, lacks a required ability, pauses its submitter,
+//     cannot fetch its files, or belongs to a group that does not admit it (bars).
 //   - An array member avoids hosts on which its program or directory is missing, unless no other
 //     in-service host could run it (shuns).
 //   - A retried job returns to the host that failed only if it cannot start elsewhere now.
@@ -25,6 +25,7 @@ type restriction struct {
 	abilities model.Ability
 	refused   string // hosts that refused the job, each enclosed in separators
 	paused    bool   // model.Job.PausedForFileServer
+	pausable  bool   // model.Job.Pausable
 	array     uint64 // a key of Scheduler.shunned, or 0
 	failed    string // model.Job.FailedHost
 	source    string // model.Job.FetchFrom; see fetch.go
@@ -41,7 +42,7 @@ func (a restriction) compare(b restriction) int {
 	}
 	return cmp.Or(cmp.Compare(a.abilities, b.abilities), cmp.Compare(a.refused, b.refused), cmp.Compare(a.array, b.array),
 		cmp.Compare(a.failed, b.failed), cmp.Compare(a.source, b.source), cmp.Compare(a.groups, b.groups), compareBools(a.borrows, b.borrows),
-		compareBools(a.paused, b.paused))
+		compareBools(a.paused, b.paused), compareBools(a.pausable, b.pausable))
 }
 
 // classNeeds returns the needs that determine j's class. It extends needsOf with the fields that
@@ -66,6 +67,7 @@ func (s *Scheduler) classNeeds(j *model.Job) needs {
 	}
 	n.only.abilities, n.only.failed = j.Needs(), j.FailedHost
 	n.only.paused = s.FileServers && j.PausedForFileServer()
+	n.only.pausable = s.PausesUsers && j.Pausable()
 	for _, r := range j.RefusedBy {
 		n.only.refused += separator + r.Host + separator
 	}
@@ -80,9 +82,25 @@ func SameRestriction(a, b *model.Job) bool {
 	return a.FailedHost == b.FailedHost && slices.EqualFunc(a.RefusedBy, b.RefusedBy, func(x, y model.HostRefusal) bool { return x.Host == y.Host })
 }
 
-// bars reports whether the restriction rules out a device, even as a last resort.
-func (f *fleet) bars(only *restriction, slot int) bool {
-	d := &f.slots[slot]
+// pauseUsers records which users a device's host pauses. Only these users get classes of their own,
+// so that the queue has no extra classes until a host pauses somebody.
+func (s *Scheduler) pauseUsers(slot int) {
+	if !s.PausesUsers {
+		return
+	}
+	d := &s.fleet.slots[slot]
+	d.pausedUsers = d.device.PausedUsers()
+	for _, name := range d.pausedUsers {
+		s.separate(name)
+	}
+}
+
+// bars reports whether the class's restriction rules out a device, even as a last resort.
+func (f *fleet) bars(c *class, slot int) bool {
+	d, only := &f.slots[slot], &c.needs.only
+	if only.pausable && c.user != nil && slices.Contains(d.pausedUsers, c.user.name) {
+		return true
+	}
 	if only.source != "" && !d.fetches {
 		return true
 	}
@@ -115,7 +133,7 @@ func (s *Scheduler) hasOtherHost(c *class, b *band) bool {
 	}
 	if b.otherVersion != s.reserve.version {
 		other := func(slot int) bool {
-			return s.suits(c, b, slot) && !s.fleet.bars(&c.needs.only, slot) && !s.isShunned(c, slot)
+			return s.suits(c, b, slot) && !s.fleet.bars(c, slot) && !s.isShunned(c, slot)
 		}
 		b.other, b.otherVersion = s.enoughWithinMax(c, other), s.reserve.version
 	}
@@ -189,5 +207,5 @@ func (s *Scheduler) excludes(r *request, slot int) bool {
 	if r.source != "" && !s.fleet.suitsSource(r, slot) {
 		return true
 	}
-	return s.fleet.bars(&r.class.needs.only, slot) || s.shuns(r.class, r.band, slot)
+	return s.fleet.bars(r.class, slot) || s.shuns(r.class, r.band, slot)
 }

@@ -84,6 +84,9 @@ type Scheduler struct {
 	Abilities bool
 	// FileServers: a job that is paused for a file server uses no host. Set it before the first job.
 	FileServers bool
+	// PausesUsers: a job stays off the hosts that pause its submitter; see model.Device.PausedUsers. It needs
+	// Abilities. Set it before the first device or job.
+	PausesUsers bool
 	// Promises: the rules of promise.go apply. Set it before the first job.
 	Promises bool
 	// Invisible: the rules of preempt_packing.go apply. Set it before the first job.
@@ -270,6 +273,7 @@ func (s *Scheduler) PutDevice(d *model.Device) {
 	}
 	what := s.fleet.put(d, s.Hardware)
 	slot := what.slot
+	s.pauseUsers(slot)
 	s.eachTarget(func(_ string, t *target) bool {
 		was := t.stable.has(slot)
 		is := was
