@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"rcd/fsm/command"
 	"rcd/internal/defect"
@@ -228,6 +229,9 @@ func (t *txn) result(a outcome) command.Result {
 		if slices.Contains(t.notPlaced, number) {
 			r.Code = command.NotPlaced
 		}
+		if slices.Contains(t.userPaused, number) {
+			r.UserPaused, r.Message = true, strings.TrimPrefix(j.EndReason, noWaitPrefix)
+		}
 	}
 	if a.array != 0 {
 		r.Array = t.Array(a.array)
@@ -237,7 +241,7 @@ func (t *txn) result(a outcome) command.Result {
 	case (len(a.jobs) > 0 || a.array != 0) && len(r.Jobs) == 0 && r.Array == nil && a.Code == command.OK:
 		r.Code = command.NotFound
 		r.Message = "the request was accepted earlier and its jobs have been pruned; use a new request ID to submit again"
-	case r.Code == command.NotPlaced:
+	case r.Code == command.NotPlaced && !r.UserPaused:
 		r.Message = "no matching device is free; submit the job without no_wait to queue it"
 	}
 	if a.service != "" && a.Code == command.OK {

@@ -129,12 +129,20 @@ func (t *txn) runPasses() {
 	}
 }
 
+// noWaitPrefix begins the end reason of a no-wait job that got no device.
+const noWaitPrefix = "no-wait: "
+
 // endNotPlaced ends this entry's no-wait jobs that are still queued after scheduling.
 func (t *txn) endNotPlaced() {
 	for _, number := range t.noWait {
 		// A command in this entry may already have ended and pruned the job.
 		if j := t.jobs.get(number); j != nil && j.State == model.JobQueued {
-			t.endJob(j, ending{end: model.EndNoDevice, reason: "no-wait: device busy", origin: model.OriginDevice})
+			reason := "device busy"
+			if why := t.whyNoWaitIsPaused(j); why != "" {
+				reason = why
+				t.userPaused = append(t.userPaused, number)
+			}
+			t.endJob(j, ending{end: model.EndNoDevice, reason: noWaitPrefix + reason, origin: model.OriginDevice})
 			t.notPlaced = append(t.notPlaced, number)
 		} else if defect.Rejected {
 			t.notPlaced = append(t.notPlaced, number)

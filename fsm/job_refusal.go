@@ -23,10 +23,6 @@ const levelRefusals = command.LevelResults
 // levelAwaitRoom is the feature level at which a job without files waits for a host whose disk is full.
 const levelAwaitRoom = 6
 
-// levelOneLastResort is the feature level from which takeLastResort can apply to a job again only
-// after all its ranks have run.
-const levelOneLastResort = 6
-
 // A job pinned to a refusing host waits refusalPauseMS for each refusal so far, up to
 // maxRefusalPauseMS. Causes that no model.Ability reports, such as a missing account, last until an
 // operator fixes them.
@@ -169,7 +165,7 @@ func (t *txn) shareRestriction(j *model.Job) {
 type deferredRefusals struct {
 	jobs       []uint64
 	fewer      bool     // some jobs have fewer hosts than before
-	recovered  []string // hosts that have regained an ability
+	recovered  []string // hosts that have regained an ability, or have stopped pausing a user
 	impaired   []string // hosts that have lost one
 	responding []string // hosts on which a file system responds again
 }
@@ -204,7 +200,7 @@ func (t *txn) noteAbilities(old, now *model.Device) {
 	if is&^was != 0 {
 		t.refusals.impaired = append(t.refusals.impaired, now.Host)
 	}
-	if was&^is != 0 {
+	if was&^is != 0 || t.resumesUser(old, now) {
 		t.refusals.recovered = append(t.refusals.recovered, now.Host)
 	}
 }
@@ -275,8 +271,12 @@ func (v *View) outlastsRefusals(j *model.Job) bool {
 
 // awaitsRoom reports whether a job without files or an image was refused because of a full disk.
 // Such a job cannot have caused the problem, so it waits. It requires no ability that would steer
-// it away from that host, where the whole queue would otherwise fail.
+// it away from that host, where the whole queue would otherwise fail. Any job also waits if it was
+// refused because of unfetched results.
 func (v *View) awaitsRoom(j *model.Job) bool {
+	if v.awaitsFetch(j) {
+		return true
+	}
 	if v.meta.Feature < levelAwaitRoom || j.Needs() != 0 || len(j.RefusedBy) >= model.MaxRefusals {
 		return false
 	}
@@ -284,14 +284,15 @@ func (v *View) awaitsRoom(j *model.Job) bool {
 }
 
 // mayHaveRoom reports whether a host refused j for lack of disk space but does not report a full
-// disk. That host will never announce a recovery, so j must try again on a timer. full caches which
+// disk. That host may never announce a recovery, so j must try again on a timer. full caches which
 // hosts report a full disk.
 func (v *View) mayHaveRoom(j *model.Job, full map[string]bool) bool {
 	return slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool {
 		if _, known := full[r.Host]; !known {
 			full[r.Host] = slices.ContainsFunc(v.Inabilities(r.Host), func(n model.Inability) bool { return n.Ability == model.AbilityFiles })
 		}
-		return r.Cause == model.RefusalNoRoom && !full[r.Host]
+		forRoom := r.Cause == model.RefusalNoRoom || (r.Cause == model.RefusalUnfetched && v.awaitsFetch(j))
+		return forRoom && !full[r.Host]
 	})
 }
 
@@ -304,37 +305,6 @@ func (v *View) awaitingRoomOn(host string) (jobs []*model.Job) {
 		}
 	}
 	return jobs
-}
-
-// couldMakeRoom reports whether a refusal was due to a full disk on a host that might free space by
-// deleting the last copies of old results.
-func (v *View) couldMakeRoom(r model.HostRefusal) bool {
-	return r.Cause == model.RefusalNoRoom && v.servesResults(r.Host)
-}
-
-func (v *View) hasLastResort(j *model.Job) bool {
-	if v.meta.Feature < command.LevelServed || j.Work == nil || j.Work.LastResort {
-		return false
-	}
-	// Check every rank. A starting rank clears only its own LastResort flag, and another rank could
-	// then be refused again, repeating the cycle forever.
-	marked := func(rank *model.Job) bool { return rank.Work != nil && rank.Work.LastResort }
-	if v.meta.Feature >= levelOneLastResort && slices.ContainsFunc(v.Ranks(j), marked) {
-		return false
-	}
-	return slices.ContainsFunc(j.RefusedBy, v.couldMakeRoom)
-}
-
-// takeLastResort gives a job with no eligible host one more try on the hosts that refused it for
-// lack of disk space.
-func (t *txn) takeLastResort(j *model.Job) {
-	for _, rank := range t.Ranks(j) {
-		row := *rank
-		row.RefusedBy = withRefusals(nil, slices.DeleteFunc(slices.Clone(j.RefusedBy), t.couldMakeRoom)...)
-		w := row.WorkState()
-		w.LastResort = true
-		t.putWork(&row, w)
-	}
 }
 
 // forgetRefusals clears RefusedBy, so that queued jobs can try those hosts again.

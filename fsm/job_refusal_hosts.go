@@ -190,15 +190,15 @@ func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) strin
 
 // barredHosts lists the in-service hosts that match a job but are unavailable to it, by reason.
 type barredHosts struct {
-	refused, shunned, foreign []hostCause
-	diskFull, noEngine        []hostCause
-	lent                      bool // a host in foreign accepts guest jobs
-	awaitsRoom                bool // the job waits for disk space, then retries the hosts in refused
-	awaitsFileServer          bool // likewise, but it waits for a file server
+	refused, shunned, foreign  []hostCause
+	diskFull, noEngine, paused []hostCause
+	lent                       bool // a host in foreign accepts guest jobs
+	awaitsRoom                 bool // the job waits for disk space, then retries the hosts in refused
+	awaitsFileServer           bool // likewise, but it waits for a file server
 }
 
-// bar reports whether a group, refusal or missing ability excludes the surveyed job from a device,
-// and records that reason in s.
+// bar reports whether a group, paused user, refusal or missing ability excludes the surveyed job
+// from a device, and records that reason in s.
 func (v *View) bar(s *survey, d *model.Device) bool {
 	j := s.job
 	if g := v.GroupOf(d.Host); g.AccessOf(j) == model.AccessNone {
@@ -207,6 +207,10 @@ func (v *View) bar(s *survey, d *model.Device) bool {
 			cause += ", without guests"
 		}
 		s.barred.foreign, s.barred.lent = appendHost(s.barred.foreign, d.Host, cause), s.barred.lent || !g.NoGuests
+		return true
+	}
+	if v.pauses(d, j) {
+		s.barred.paused = appendHost(s.barred.paused, d.Host, "")
 		return true
 	}
 	if r := j.RefusalOf(d.Host); r != nil {
@@ -239,6 +243,9 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 
 // reasons returns one WaitReason for each nonempty category of hosts.
 func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
+	if len(b.paused) > 0 {
+		reasons = append(reasons, pausedReason(j, b.paused))
+	}
 	if b.awaitsFileServer {
 		const summary = "it waits for a file server or a volume sync, and will try again automatically"
 		var causes []hostCause

@@ -278,8 +278,17 @@ func noRoomFor(j *model.Job) *command.JobFinish {
 	return notStarted(j, model.Outcome{Origin: model.OriginHost, Refusal: model.RefusalNoRoom})
 }
 
-func TestOldLastCopiesGoOnlyForAJobThatEachHostHasRefused(t *testing.T) {
-	l := hostsThatServe(t, "a", "b")
+// servingAtLevel10 is hostsThatServe at the last feature level with model.Work.LastResort.
+func servingAtLevel10(t *testing.T, hosts ...string) *log {
+	l := beganAt(t, command.LevelPausedUsers-1)
+	for _, host := range hosts {
+		l.bundleHost(host, model.ProtocolServed)
+	}
+	return l
+}
+
+func TestAtLevel10AJobThatEachHostHasRefusedGetsASecondTry(t *testing.T) {
+	l := servingAtLevel10(t, "a", "b")
 	j := l.queued(synced())
 	for i, want := range []bool{false, false, true, true} {
 		if j = l.wantJob(j.Number, model.JobAssigned); j.Work.LastResort != want {
@@ -291,7 +300,7 @@ func TestOldLastCopiesGoOnlyForAJobThatEachHostHasRefused(t *testing.T) {
 }
 
 func TestTheStartOfOneRankGivesAJobNoFurtherLastResort(t *testing.T) {
-	l := hostsThatServe(t, "a", "b")
+	l := servingAtLevel10(t, "a", "b")
 	first := l.queued(withBundle(gpus(1, 2, 0), "0"))
 	rounds := 0
 	for ; rounds < 10 && l.job(first.Number).State == model.JobAssigned; rounds++ {
@@ -315,7 +324,6 @@ func TestAJobWhoseFilesFitNowhereElseWaitsAndTriesAgain(t *testing.T) {
 	l := hostsThatServe(t, "a", "b")
 	j := l.run(l.queued(synced()))
 	l.many(&command.HostDrain{Host: "a"}, requeueOf(j), afterSignal(j, 0), tooLarge(j))
-	l.ok(noRoomFor(l.job(j.Number)))
 	l.ok(noRoomFor(l.job(j.Number)))
 	l.wantJob(j.Number, model.JobQueued)
 	l.advanceMS(maxRefusalPauseMS)

@@ -26,7 +26,9 @@ type txn struct {
 	noWait   []uint64 // no-wait jobs of this entry
 	// notPlaced are the jobs of noWait that found no free device.
 	notPlaced []uint64
-	evicted   []string // JobEnqueue.Evicted of the command that runs, sorted
+	// userPaused are the jobs of notPlaced that a host with a free device has paused.
+	userPaused []uint64
+	evicted    []string // JobEnqueue.Evicted of the command that runs, sorted
 	deferred
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.
@@ -108,7 +110,7 @@ func (t *txn) putJob(row model.Job) *model.Job {
 
 // samePlace reports whether the scheduler treats two rows of a queued job alike. Its selector does not change.
 func samePlace(a, b *model.Job) bool {
-	if !scheduler.SameRestriction(a, b) || a.FetchFrom() != b.FetchFrom() {
+	if !scheduler.SameRestriction(a, b) || a.FetchFrom() != b.FetchFrom() || a.Pausable() != b.Pausable() {
 		return false
 	}
 	if a.StartByMS != b.StartByMS || a.AdminPriority != b.AdminPriority || scheduler.YieldsWhenIdle(a) != scheduler.YieldsWhenIdle(b) {

@@ -61,6 +61,8 @@ const (
 	WaitRefused WaitCode = "refused"
 	// WaitHostUnable: matching hosts have no room for files or cannot start containers, and the job needs that.
 	WaitHostUnable WaitCode = "host_unable"
+	// WaitUserPaused: the submitter's unfetched results fill the disks of matching hosts.
+	WaitUserPaused WaitCode = "user_paused"
 	// WaitHostAvoided: members of the job's array have not found their program, directory or account on some hosts.
 	WaitHostAvoided WaitCode = "host_avoided"
 	// WaitClaimed: matching devices are kept for other jobs.

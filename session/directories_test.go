@@ -98,13 +98,14 @@ func TestFailedUploadsDoNotExceedAMessage(t *testing.T) {
 	}
 }
 
-// rowTable is a JobTable that implements only the Job method.
+// rowTable is a JobTable that implements only Job and HostMayPause.
 type rowTable struct {
 	JobTable
 	rows map[uint64]*model.Job
 }
 
 func (t rowTable) Job(number uint64) *model.Job { return t.rows[number] }
+func (rowTable) HostMayPause(j *model.Job) bool { return j.Submitter == "pausable" }
 
 func TestAnOrderNamesTheDirectoryAndHowToFillIt(t *testing.T) {
 	synced, reader := model.JobSpec{Bundle: &model.Bundle{}}, model.JobSpec{Resume: 1}
@@ -116,6 +117,7 @@ func TestAnOrderNamesTheDirectoryAndHowToFillIt(t *testing.T) {
 		"no directory":     {model.Job{}, nil},
 		"below the level":  {model.Job{JobSpec: synced}, nil},
 		"first attempt":    {model.Job{JobSpec: synced, Work: &model.Work{}}, &wire.DirectoryOrder{Number: 5}},
+		"pausable":         {model.Job{JobSpec: model.JobSpec{Bundle: synced.Bundle, Submitter: "pausable"}, Work: &model.Work{}}, &wire.DirectoryOrder{Number: 5, Pausable: true}},
 		"with a source":    {model.Job{JobSpec: reader, Work: &model.Work{}}, &wire.DirectoryOrder{Number: 5, Layers: true}},
 		"on another host":  {model.Job{JobSpec: synced, Attempt: 1, Work: &model.Work{}}, &wire.DirectoryOrder{Number: 5, Layers: true}},
 		"on the same host": {model.Job{JobSpec: synced, Attempt: 1, Work: &model.Work{Reuses: true}}, &wire.DirectoryOrder{Number: 5, Reuse: true, Layers: true}},

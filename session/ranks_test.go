@@ -13,6 +13,7 @@ import (
 type jobsTable map[uint64]*model.Job
 
 func (jobsTable) Term() uint64                   { return 5 }
+func (jobsTable) HostMayPause(*model.Job) bool   { return false }
 func (jobsTable) IsSelfChosen(string) bool       { return false }
 func (jobsTable) EpochUptimeMS() int64           { return 0 }
 func (v jobsTable) Job(number uint64) *model.Job { return v[number] }

@@ -40,6 +40,7 @@ type JobTable interface {
 	LiveJobsOn(host string) []*model.Job
 	Job(number uint64) *model.Job
 	IsSelfChosen(name string) bool
+	HostMayPause(j *model.Job) bool
 }
 
 // waitsForRank0 reports whether a job must not start yet, because the job of rank 0 on another host

@@ -12,6 +12,7 @@ import (
 type rows []*model.Job
 
 func (rows) Term() uint64                     { return 1 }
+func (rows) HostMayPause(*model.Job) bool     { return false }
 func (rows) IsSelfChosen(string) bool         { return false }
 func (rows) EpochUptimeMS() int64             { return 0 }
 func (r rows) LiveJobsOn(string) []*model.Job { return r }

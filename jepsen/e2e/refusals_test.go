@@ -90,7 +90,7 @@ func TestAJobMovesFromAHostWithoutRoomForItsFiles(t *testing.T) {
 	small.FillDisk(t)
 	c.statusHas("small's disk is full, so jobs with files cannot start", true)
 	_, metrics, err := c.Get(c.Leader(), "/metrics")
-	for _, want := range []string{`rc_host_unable{ability="files",host="small"} 1`, `rc_jobs_returned_total{cause="refused"} 2`} { // j-2 has returned for its last resort
+	for _, want := range []string{`rc_host_unable{ability="files",host="small"} 1`, `rc_jobs_returned_total{cause="refused"} 1`} {
 		if !strings.Contains(string(metrics), want) {
 			t.Errorf("the metrics lack %s: %v\n%s", want, err, metrics)
 		}

@@ -29,6 +29,7 @@ type defects struct {
 	full      bool   // its disk has no room for the directory of a job
 	crowded   bool   // it has none either, but is above its reserve
 	reported  bool   // its agent has noticed that
+	hoarder   string // this user's unfetched results fill its disk
 	noAccount string // for this user
 	noCwd     bool   // the members of arrays do not find their directory
 }
@@ -49,6 +50,9 @@ func (w *World) spoilHost() {
 	}
 	h := w.anyHost()
 	d := oneOf(w, defects{full: true}, defects{noAccount: oneOf(w, "ann", "bob")}, defects{noCwd: true})
+	if w.options.latest && w.chance(50) {
+		d = defects{hoarder: oneOf(w, "ann", "bob")}
+	}
 	h.setDefects(d)
 	if d.noCwd {
 		w.clients.send(&command.JobEnqueue{Jobs: []model.JobSpec{w.clients.plainSpec()}, Each: []model.Axis{{Name: "x", Values: []string{"0", "1", "2"}}, {Name: "y", Values: []string{"0", "1", "2"}}}})
@@ -77,6 +81,9 @@ func (h *host) defectLabels() (labels []model.KV) {
 		return nil
 	}
 	all := model.Inability{Ability: model.AbilityFiles, Detail: "the disk is full", Remedy: "free some space"}.Labels()
+	if h.defects.hoarder != "" {
+		all = model.PausedUsersLabels([]string{h.defects.hoarder})
+	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		labels = append(labels, model.KV{Key: key, Value: all[key]})
 	}
@@ -92,6 +99,10 @@ func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) 
 		h.setDefects(defects{full: true, reported: true})
 	case d.crowded && spec.HasDirectory():
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the files do not fit"
+	case d.hoarder == spec.Submitter && d.hoarder != "" && order != nil && order.Pausable:
+		o.Refusal, o.Reason = model.RefusalUnfetched, "unfetched results fill the disk"
+		h.w.count("job refused because of unfetched results")
+		h.setDefects(defects{hoarder: d.hoarder, reported: true})
 	case d.noAccount != "" && d.noAccount == spec.Submitter:
 		o.Refusal, o.Reason = model.RefusalAccount, "no such account"
 	case d.noCwd && spec.Env[model.ArrayIDEnv] != "":
@@ -107,7 +118,8 @@ func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) 
 func barred(j *model.Job, d *model.Device) bool {
 	_, full := d.Label("rcd_no_files")
 	lacksDiskSpace := full && j.HasDirectory() && j.Kind != model.KindCopy
-	return j.RefusalOf(d.Host) != nil || lacksDiskSpace
+	paused := j.Pausable() && slices.Contains(d.PausedUsers(), j.Submitter)
+	return j.RefusalOf(d.Host) != nil || lacksDiskSpace || paused
 }
 
 // movable reports whether a job returns to the queue when its host refuses it.
@@ -143,6 +155,9 @@ func (s *step) refusedAttempt(was, is *model.Job) {
 
 // awaitsRoom reports whether a job must wait for a host whose disk is full.
 func awaitsRoom(v *fsm.View, j *model.Job) bool {
+	if slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool { return r.Cause == model.RefusalUnfetched }) {
+		return true
+	}
 	if v.FeatureLevel() < awaitRoomLevel || j.HasDirectory() || j.Image != "" || len(j.RefusedBy) >= mostRefusals {
 		return false
 	}

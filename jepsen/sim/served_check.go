@@ -212,16 +212,20 @@ func (s *step) unfetchedAttempt(was, is *model.Job) {
 
 func hasLastResort(j *model.Job) bool { return j.Work != nil && j.Work.LastResort }
 
-// lastResort checks that hosts may delete last copies only for a job that each of them has refused.
+// lastResort checks that a job gets a second try only below command.LevelPausedUsers, and only if each host
+// has refused it.
 func (s *step) lastResort(was, is *model.Job) {
 	if hasLastResort(was) || !hasLastResort(is) {
 		return
 	}
 	s.w.count("last resort")
+	if s.old.FeatureLevel() >= command.LevelPausedUsers {
+		s.fail("job %d gets a last resort at feature level %d", is.Number, s.old.FeatureLevel())
+	}
 	refused := *is
 	refused.RefusedBy = append(slices.Clone(was.RefusedBy), model.HostRefusal{Host: was.Host})
 	if len(s.commands) == 1 && is.Hosts <= 1 && s.rules.fitsAlone(&refused, s.hostsLeft(&refused)) {
-		s.fail("hosts may delete last copies for job %d, although another one may have room", is.Number)
+		s.fail("job %d gets a last resort, although another host may have room", is.Number)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestNoJobWaitsBesideIdleDevices(t *testing.T) {
 		t.Errorf("seed %d: %v\nreplay: go test ./jepsen/sim -run %s -sim.seed=%[1]d -sim.steps=%[4]d -sim.v", seed, err, t.Name(), *stepsFlag)
 		return *failFast
 	})
-	for _, name := range []string{"claimant waits beside a free device", "claimant placed elsewhere", "victim signalled"} {
+	for _, name := range []string{"claimant waits beside a free device", "claimant placed elsewhere", "victim signalled", "job refused because of unfetched results"} {
 		t.Logf("%6d %s", sum[name], name)
 		if sum[name] == 0 && seeds >= 16 && !t.Failed() {
 			t.Errorf("too little coverage: %q never occurred", name)

@@ -1,0 +1,138 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// pauseUsers reports all users whose unfetched results fill a host's disk.
+func (l *log) pauseUsers(host string, users ...string) {
+	l.tb.Helper()
+	set := model.DeviceLabels{Name: "gpu0"}
+	for key, value := range model.PausedUsersLabels(users) {
+		set.Labels = append(set.Labels, model.KV{Key: key, Value: value})
+	}
+	l.ok(&command.LabelsReplace{Host: host, Instance: "i1", Source: model.Detected, Sets: []model.DeviceLabels{set}})
+}
+
+func refusedForResults(j *model.Job) *command.JobFinish {
+	return notStarted(j, model.Outcome{Origin: model.OriginHost, Refusal: model.RefusalUnfetched})
+}
+
+func syncedBy(user string) model.JobSpec {
+	s := synced()
+	s.Submitter = user
+	return s
+}
+
+func TestASweepThatOutgrowsItsHostWaitsEachTimeWhileColleaguesRun(t *testing.T) {
+	const ann = "Lee, Ann"
+	l := hostsThatServe(t, "a")
+	var sweep []*model.Job
+	for range model.MaxRefusals + 2 {
+		sweep = append(sweep, l.queued(syncedBy(ann)))
+	}
+	last := sweep[len(sweep)-1]
+	for _, member := range sweep {
+		j := l.wantHost(member, "a")
+		if !l.m.View().HostMayPause(j) {
+			t.Fatalf("the host may not refuse job %d", j.Number)
+		}
+		l.pauseUsers("a", ann) // the report arrives too late for this member
+		l.ok(refusedForResults(j))
+		l.wantWaitReason(member, WaitUserPaused, "unfetched results fill the disk of a; fetch or delete them")
+		l.wantWaitReason(last, WaitUserPaused, "rc files --unfetched")
+
+		withoutFiles := gpus(1, 0, 0)
+		withoutFiles.Submitter = ann
+		for _, s := range []model.JobSpec{syncedBy("bob"), withoutFiles} {
+			l.ok(exited(l.wantHost(l.queued(s), "a"), "i1", 0))
+		}
+		l.pauseUsers("a")
+		l.ok(exited(l.wantHost(member, "a"), "i1", 0))
+	}
+	for _, member := range sweep {
+		if j := l.wantJob(member.Number, model.JobSucceeded); j.Refusals != 1 {
+			t.Errorf("job %d was refused %d times, want once", j.Number, j.Refusals)
+		}
+	}
+}
+
+func TestAJobNeverFailsBecauseOfUnfetchedResults(t *testing.T) {
+	var hosts []string
+	for i := range model.MaxRefusals + 1 {
+		hosts = append(hosts, fmt.Sprint("h", i))
+	}
+	l := hostsThatServe(t, hosts...)
+	j := l.queued(synced())
+	for range 3 { // the hosts pause nobody, so only the timer lets the job try again
+		for range hosts {
+			l.ok(refusedForResults(l.wantJob(j.Number, model.JobAssigned)))
+		}
+		l.wantWaitReason(j, WaitRefused, "it tries again when there is room")
+		l.advanceMS(maxRefusalPauseMS)
+		l.ok(&command.Sweep{})
+	}
+	l.wantJob(j.Number, model.JobAssigned)
+}
+
+func TestAJobThatIsTooLargeForEachHostGetsNoSecondTry(t *testing.T) {
+	l := hostsThatServe(t, "a")
+	j := l.queued(synced())
+	l.ok(noRoomFor(j))
+	l.wantNoHost(j, "a: no_room")
+}
+
+func TestAPausedUsersJobRunsOnAnotherHost(t *testing.T) {
+	l := hostsThatServe(t, "a", "b")
+	l.pauseUsers("a", "ann")
+	l.pauseUsers("b", "bob")
+	l.wantHost(l.queued(syncedBy("ann")), "b")
+}
+
+func TestAJobThatIsPinnedToAHostIsNotPaused(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	j := l.run(l.queued(syncedBy("ann")))
+	other := l.displace(j)
+	l.ok(tooLarge(j))
+	if host := l.job(j.Number).BoundTo(); host != "a" {
+		t.Fatalf("the job is pinned to %q, want a", host)
+	}
+	l.pauseUsers("a", "ann")
+	l.ok(exited(other, "i1", 0))
+	if l.m.View().HostMayPause(l.wantHost(j, "a")) {
+		t.Error("the host may refuse the job")
+	}
+}
+
+func TestANoWaitJobOfAPausedUserSaysWhatToFetch(t *testing.T) {
+	l := hostsThatServe(t, "a")
+	l.pauseUsers("a", "ann")
+	s := syncedBy("ann")
+	s.NoWait = true
+	for _, paused := range []bool{true, false} {
+		r := l.one(submit(s))
+		for _, text := range []string{r.Message, r.Jobs[0].EndReason} {
+			if r.Code != command.NotPlaced || r.UserPaused != paused || strings.Contains(text, "rc files --unfetched") != paused {
+				t.Errorf("got %q with UserPaused %t, want %t", text, r.UserPaused, paused)
+			}
+		}
+		l.queued(syncedBy("bob")) // from then on, the GPU is simply busy
+	}
+}
+
+func TestHostsPauseNobodyAtLevel10(t *testing.T) {
+	l := servingAtLevel10(t, "a")
+	l.pauseUsers("a", "ann")
+	j := l.wantHost(l.queued(syncedBy("ann")), "a")
+	if v := l.m.View(); v.HostMayPause(j) || slices.Contains(v.PausedUsers("a"), "ann") {
+		t.Error("the host pauses ann")
+	}
+	l.ok(refusedForResults(j))
+	l.wantNoHost(j, "a: unfetched_results")
+}
