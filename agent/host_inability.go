@@ -12,7 +12,8 @@ import (
 const fullEvery = 3 * time.Second
 
 // watchRoom reports to the leader while the host has no room for the files of any job, until the agent stops.
-// It checks only the disk, so a job that is too large excludes the host for no other job.
+// It checks only the disk, so a job that is too large excludes the host for no other job. It also reports
+// the users that the host pauses.
 func (a *agent) watchRoom() {
 	roots, full := a.usedRoots(), map[string]bool{}
 	for pause := time.Duration(0); clock.Sleep(a.ctx, pause) == nil; {
@@ -23,6 +24,9 @@ func (a *agent) watchRoom() {
 				lack = &model.Inability{Detail: "no room on the disk of " + root, Remedy: "free space or inodes on that disk"}
 				pause = fullEvery
 			}
+		}
+		if a.reportPausedUsers() {
+			pause = fullEvery
 		}
 		a.refillBallast()
 		a.diskFull.Store(lack != nil)
