@@ -108,7 +108,7 @@ func (s *server) openAttach(ctx context.Context, who Identity, want output) (fun
 		return func(conn net.Conn) { splice(ctx, conn, s.privateAtFirstKey(ctx, who, job, far)) }, nil
 	}
 	if refused, ok := errors.AsType[*wire.StreamError](err); ok {
-		return nil, &refusal{http.StatusBadRequest, refused.Code, refused.Message}
+		return nil, &refusal{status: http.StatusBadRequest, code: refused.Code, message: refused.Message}
 	}
 	if !errors.Is(err, ErrHostAway) {
 		return nil, err

@@ -154,7 +154,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		w.Header().Set("Connection", "close") // so that each guess costs a connection
 	}
-	body := wire.Error{Code: refused.code, Message: refused.message, Replaying: replaying}
+	body := wire.Error{Code: refused.code, Message: refused.message, Replaying: replaying, UserPaused: refused.userPaused}
 	if s.isCall(r) {
 		_ = s.sendCallError(w, r, refused.status, body)
 		return
@@ -174,9 +174,10 @@ const (
 // refusal is an error response: a status, a code for programs, and a message for people that names
 // the next step.
 type refusal struct {
-	status  int
-	code    string
-	message string
+	status     int
+	code       string
+	message    string
+	userPaused bool // see wire.Error
 }
 
 func (r *refusal) Error() string { return r.code + ": " + r.message }
@@ -329,7 +330,9 @@ func rejected(result command.Result) *refusal {
 	if result.Code == command.NotPlaced {
 		code = wire.CodeNoDevice // the ancestor's name for it
 	}
-	return refuse(code, "%s", cmp.Or(result.Message, "the request was rejected ("+code+")"))
+	refused := refuse(code, "%s", cmp.Or(result.Message, "the request was rejected ("+code+")"))
+	refused.userPaused = result.UserPaused
+	return refused
 }
 
 // retryable reports whether to retry after an error of the backend, and whether the command may

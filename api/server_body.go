@@ -318,5 +318,7 @@ func (c *call) explained(err error) error {
 	if !ok || len(c.warnings) == 0 || refused.status >= 500 {
 		return err
 	}
-	return &refusal{refused.status, refused.code, refused.message + " (" + strings.Join(c.warnings, "; ") + ")"}
+	warned := *refused
+	warned.message += " (" + strings.Join(c.warnings, "; ") + ")"
+	return &warned
 }

@@ -122,6 +122,7 @@ func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, pee
 	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers))...), peers)
 	out.Problems = append(out.Problems, v.detourProblems(peers)...)
 	out.Problems = append(out.Problems, v.unableProblems(out.Problems)...)
+	out.Problems = append(out.Problems, v.pausedUserProblems()...)
 	out.Problems = append(out.Problems, v.mountProblems()...)
 	out.Problems = append(out.Problems, v.deviceProblems()...)
 	out.Problems = append(out.Problems, v.outsideProblems()...)

@@ -103,7 +103,7 @@ func (s *server) logs(w http.ResponseWriter, r *http.Request, who Identity) erro
 	return s.plain(w, r, who, s.parseOutput, s.copyLogs)
 }
 
-var errUpgradeRequired = &refusal{http.StatusUpgradeRequired, wire.CodeBadRequest, fmt.Sprintf(
+var errUpgradeRequired = &refusal{status: http.StatusUpgradeRequired, code: wire.CodeBadRequest, message: fmt.Sprintf(
 	"this route needs HTTP/1.1 with Connection: Upgrade and Upgrade: %s, or Accept: %s behind a proxy that removes these; the logs route needs neither",
 	relay.UpgradeProtocol, wire.StreamMediaType)}
 
@@ -201,7 +201,7 @@ func (s *server) openRemote(ctx, life context.Context, leader Leader, who Identi
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxForwardedAnswer)).Decode(&refused); err != nil {
 		return nil, err
 	}
-	return nil, &refusal{resp.StatusCode, refused.Code, refused.Message}
+	return nil, &refusal{status: resp.StatusCode, code: refused.Code, message: refused.Message}
 }
 
 // copyLogs writes the output of a job and marks missing parts.
