@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -56,9 +55,7 @@ func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.
 	if err == nil && size.State == wire.ResultsCounted && job.State.Terminal() && run.EndedAtMS != 0 && size.KeptMS != 0 {
 		size.Until = new(wireTime(v.TimeAfter(run.EndedAtMS, size.KeptMS)))
 	}
-	if !job.State.Terminal() || job.State == model.JobSucceeded || size.KeptMS < model.ProtectedFor.Milliseconds() {
-		size.Protected = nil
-	}
+	size.Protected = nil // a 0.10.0 agent also sends it for jobs whose results it does not protect
 	return size, err
 }
 
@@ -78,11 +75,6 @@ func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
 		sum.Fetched = sum.Fetched && size.Fetched
 		sum.Files += size.Files
 		sum.Bytes += size.Bytes
-		if p := size.Protected; p != nil {
-			sum.Protected = cmp.Or(sum.Protected, &wire.ProtectedResults{})
-			sum.Protected.Files += p.Files
-			sum.Protected.Bytes += p.Bytes
-		}
 		sum.AtLeast = sum.AtLeast || size.AtLeast
 		if size.Until != nil && (sum.Until == nil || size.Until.Before(*sum.Until)) {
 			sum.Until = size.Until

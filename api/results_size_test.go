@@ -13,13 +13,9 @@ func serveSize(conn net.Conn, directory uint64) {
 	size := wire.HostResults{State: wire.ResultsDeleted}
 	if directory == 1 {
 		size = wire.HostResults{State: wire.ResultsCounted, Files: 2, Bytes: 1500, AtLeast: true, KeptMS: time.Hour.Milliseconds()}
-		size.Protected = protectedSize.Protected
 	}
 	if directory == 4 {
 		size = wire.HostResults{State: wire.ResultsCounted, Unchanged: true, Fetched: true}
-	}
-	if directory == 3 {
-		size = protectedSize
 	}
 	_ = wire.WriteFrame(conn, wire.HostResultsFrame(size))
 }

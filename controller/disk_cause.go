@@ -186,7 +186,7 @@ func (c diskCause) ownerAdvice(host string) string {
 	case kind == wire.HoldsVolumes:
 		return "Delete or move what you no longer need. List your volumes: rc volume list --all"
 	case kind == wire.HoldsResults:
-		return "Delete the results that you no longer need with rc files JOB --delete. List your jobs: rc jobs --mine"
+		return "Fetch or delete your results. List them: rc files --unfetched"
 	}
 	return "The host deletes an environment once no job uses it. See the usage: rc describe " + host
 }

@@ -102,12 +102,9 @@ func addCleanup(d *wire.Disk, e *wire.LowDisk, jobs func(uint64) *model.Job) {
 		}
 		return largest
 	}
-	d.Cleanup = &wire.DiskCleanup{FreeBytes: e.Free, ReserveBytes: e.Reserve, Stalled: e.Stalled, Outside: e.Outside, InVolumes: e.InVolumes}
+	d.Cleanup = &wire.DiskCleanup{FreeBytes: e.Free, ReserveBytes: e.Reserve, Outside: e.Outside, InVolumes: e.InVolumes}
 	if e.Jobs > 0 {
 		d.Cleanup.AtRisk = &wire.DiskJobs{Jobs: e.Jobs, Bytes: e.AtRisk, Largest: largestOf(e.Endangered)}
-	}
-	if p := e.Protected; p != nil {
-		d.Cleanup.Protected = &wire.DiskJobs{Jobs: p.Jobs, Bytes: p.Bytes, Largest: largestOf(p)}
 	}
 	if e.Largest != nil {
 		d.Cleanup.Largest = new(withOwner(*e.Largest))

@@ -32,25 +32,25 @@ type diskStage int
 const (
 	diskLow    diskStage = iota // nothing fails yet, and no results are at risk
 	diskFull                    // writes fail
-	diskAtRisk                  // the host's cleanup may delete the only copy of results, or has stalled
+	diskAtRisk                  // a 0.10.0 agent may delete the only copy of results
 )
 
 // isFull is like d.IsFull, but also handles a disk for which the host has sent a cleanup warning
 // and no measurement. That happens briefly after an agent starts.
 func isFull(d wire.Disk) bool {
 	if d.Space == nil && d.Cleanup != nil {
-		return d.Cleanup.FreeBytes < min(fullBelow, d.Cleanup.ReserveBytes)
+		return d.Cleanup.FreeBytes < min(fullBelow, cmp.Or(d.Cleanup.ReserveBytes, fullBelow))
 	}
 	return d.IsFull()
 }
 
 func stageOf(d wire.Disk) diskStage {
 	switch c := d.Cleanup; {
-	case c != nil && c.AtRisk != nil && !c.Stalled:
+	case c != nil && c.AtRisk != nil:
 		return diskAtRisk
 	case isFull(d):
 		return diskFull
-	case c != nil && (c.Stalled || c.FreeBytes < c.ReserveBytes): // the next job's results are not safe
+	case c != nil && c.FreeBytes < c.ReserveBytes: // the next job's results are not safe
 		return diskAtRisk
 	}
 	return diskLow
@@ -143,7 +143,7 @@ func (d *lowDisk) alarm(jobs func(uint64) *model.Job) wire.Alarm {
 		alarm.Code = wire.AlarmDiskSpace
 	case stage == diskAtRisk && isFull(d.Disk):
 		alarm.Headline += ", and results are at risk"
-	case stage == diskAtRisk && !d.Cleanup.Stalled:
+	case stage == diskAtRisk:
 		alarm.Headline = "results are at risk on " + d.name
 	}
 	if len(d.hosts) == 1 {
@@ -175,16 +175,13 @@ func (d *lowDisk) conditionText() string {
 
 // impactText returns the clause that follows conditionText, or "" if nothing is affected yet.
 func (d *lowDisk) impactText() string {
-	stage, c := stageOf(d.Disk), d.Cleanup
-	switch {
+	switch stage := stageOf(d.Disk); {
 	case stage == diskLow:
 		return ""
-	case c != nil && c.Stalled:
-		return ", and deleting results freed no space, probably because of snapshots"
-	case stage == diskAtRisk && c.AtRisk != nil:
-		return ", so the only copy of the results of " + textfmt.Count(c.AtRisk.Jobs, "finished job") + " may be deleted"
-	case stage == diskAtRisk:
+	case stage == diskAtRisk && d.Cleanup.AtRisk == nil:
 		return ", so results may be deleted as soon as jobs finish"
+	case stage == diskAtRisk:
+		return ", so the only copy of the results of " + textfmt.Count(d.Cleanup.AtRisk.Jobs, "finished job") + " may be deleted"
 	case d.blocksJobs:
 		return ", so jobs with files cannot start"
 	}

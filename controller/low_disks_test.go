@@ -91,7 +91,10 @@ func TestADiskAlarmHasOneCauseAndIsSeriousOnlyIfSomethingIsAtStake(t *testing.T)
 		"outdated usage": {hostWith("box", modelAtRisk(), roomy), serious, ". rc has not yet attributed 509 of 602 MB", ""},
 		"unknown owners": {hostWith("box", nil, jobDisk(85*megabyte, bobsModel, wire.StorageUse{ResultBytes: 500 * megabyte})), minor,
 			"owners are unknown use 500 of 602 MB", ""},
-		"snapshots":         {hostWith("box", &wire.LowDisk{ID: "data", Stalled: true}, jobDisk(85*megabyte)), serious, "snapshots", ""},
+		"below a 0.10.0 agent's reserve": {hostWith("box", &wire.LowDisk{ID: "data", Free: 85 * megabyte, Reserve: 90 * megabyte}, jobDisk(85*megabyte)), serious,
+			"may be deleted as soon as jobs finish", ""},
+		"a current agent's warning": {hostWith("box", &wire.LowDisk{ID: "data", Free: 85 * megabyte}, jobDisk(85*megabyte)), minor,
+			"box's disk is nearly full (85.0 MB free). ", ""},
 		"no storage report": {session.Contact{Host: "box", Attached: true, LowDisk: modelAtRisk()}, serious, "may be deleted. bob's job j-7 uses 8.0 MB", ""},
 		"a quota at 92%": {hostWith("box", nil, roomy, volumeDisk("nas:/home/ann", terabyte, terabyte*8/100)), minor,
 			"the share nas:/home/ann is nearly full (80.0 GB free)", ""},
@@ -161,7 +164,7 @@ func TestOnlyTheOwnerOfAJobIsToldHowToDeleteItsFiles(t *testing.T) {
 }
 
 func TestAFullDiskKeepsItsAlarmWhileItsAgentRestarts(t *testing.T) {
-	warning := &wire.LowDisk{ID: "data", Dir: "/data/jobs", Reserve: 60 * megabyte}
+	warning := &wire.LowDisk{ID: "data", Dir: "/data/jobs"}
 	measured := diskAlarms(hostWith("box2", warning, jobDisk(0)))[0]
 	restarted := diskAlarms(session.Contact{Host: "box2", Attached: true, LowDisk: warning})[0]
 	if restarted.Subject != measured.Subject || restarted.Headline != "box2's disk is full" {

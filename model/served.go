@@ -15,10 +15,6 @@ import (
 // DefaultKeepResults is how long controllers and hosts keep results after their job ends.
 const DefaultKeepResults = 30 * 24 * time.Hour
 
-// ProtectedFor is how long a host keeps the only copy of an unsuccessful job's results, no matter
-// how full its disk is.
-const ProtectedFor = 24 * time.Hour
-
 // KeepResults returns how long results are kept after their job ends, in milliseconds.
 func (s *Settings) KeepResults() int64 {
 	return cmp.Or(s.KeepResultsMS, DefaultKeepResults.Milliseconds())

@@ -5,7 +5,7 @@ package wire
 type LowDisk struct {
 	Free int64 `cbor:"1,keyasint"`
 	// Reserve is the free space below which the host deletes results that the controllers have not
-	// stored.
+	// stored. Only a 0.10.0 agent does that, so others omit Reserve, AtRisk, Jobs and Endangered.
 	Reserve int64 `cbor:"2,keyasint"`
 	// AtRisk is the size of the results that the host may delete although the controllers have not
 	// stored them. Jobs is the number of jobs that those results belong to.
@@ -13,13 +13,6 @@ type LowDisk struct {
 	Jobs   int   `cbor:"4,keyasint,omitempty"`
 	// Inodes is set if the disk is short of inodes rather than bytes.
 	Inodes bool `cbor:"5,keyasint,omitempty"`
-	// Stalled is set if a deletion freed no space, so the host has stopped deleting results that
-	// the controllers have not stored.
-	Stalled bool `cbor:"540,keyasint,omitempty"`
-	// Protected describes the results that the host keeps even if its disk is full, because they
-	// have no other copy and their jobs failed or were stopped recently (see model.ProtectedFor). It
-	// is nil if there are none. AtRisk does not include these results.
-	Protected *ProtectedJobs `cbor:"840,keyasint,omitempty"`
 	// Dir is a directory on the disk. ID identifies the disk, so that a controller on the same
 	// machine can tell whether it uses the same disk.
 	Dir string `cbor:"860,keyasint,omitempty"`
@@ -38,8 +31,7 @@ type LowDisk struct {
 	InVolumes bool `cbor:"865,keyasint,omitempty"`
 }
 
-// ProtectedJobs summarizes a set of jobs with results on a nearly full disk: either those whose
-// results the host must keep (LowDisk.Protected) or those that may lose them (LowDisk.Endangered).
+// ProtectedJobs summarizes a set of jobs with results on a nearly full disk.
 type ProtectedJobs struct {
 	Jobs    int        `cbor:"1,keyasint"`
 	Bytes   int64      `cbor:"2,keyasint"`

@@ -118,8 +118,8 @@ type HostResults struct {
 	// Until is when the hosts will delete the results, unless they run out of space earlier. It is
 	// omitted until the job has ended.
 	Until *time.Time `cbor:"-" json:"until,omitempty"`
-	// Protected is set while the hosts will keep an unsuccessful job's results even if their disks
-	// fill up.
+	// Protected is never set, because hosts keep all unfetched results. It remains because the API
+	// only grows.
 	Protected *ProtectedResults `cbor:"840,keyasint,omitempty" json:"protected,omitempty"`
 	// Unchanged is set if the job has finished without writing any result file. A job that ran with
 	// --mirror must also not have deleted any file.
@@ -129,8 +129,7 @@ type HostResults struct {
 	Fetched bool `cbor:"842,keyasint,omitempty" json:"fetched,omitempty"`
 }
 
-// ProtectedResults is the size of the files that a host keeps for an unsuccessful job even if its
-// disk fills up. They include everything that the job has written, not only its result paths.
+// ProtectedResults is the type of HostResults.Protected.
 type ProtectedResults struct {
 	Files int64 `cbor:"1,keyasint" json:"files"`
 	Bytes int64 `cbor:"2,keyasint" json:"bytes"`

@@ -518,10 +518,6 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			if a.outcome != nil || a.fetches {
 				return
 			}
-		case job.ResultsProtected:
-			if a.fetches {
-				return
-			}
 		case job.Noted, job.ArrayNote:
 			if a.outcome != nil {
 				return // the final object, or the table of an array, has the state of the results

@@ -146,8 +146,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A disk of {{ $labels.subject }} is full, or results on it are at risk.
-          description: Run `rc status`, then `rc describe HOST`, which lists the results at risk and their owners.
+          summary: A disk of {{ $labels.subject }} is full, or its agent is outdated and may delete results.
+          description: Run `rc status`, then `rc describe HOST`, which shows who uses the disk.
       - alert: RcHostUnable
         expr: rc_host_unable == 1
         for: 5m

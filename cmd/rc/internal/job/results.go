@@ -209,7 +209,6 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 		c.emit(Noted{JobID: job.ID, Text: "outside of --results: " + text})
 	}
 	c.adviseOnUnsaved(ctx, job)
-	c.reportProtected(ctx, []wire.Job{*job})
 	return job
 }
 
@@ -277,7 +276,6 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 	if !list.Array.Ended() || !slices.ContainsFunc(list.Members, ran) {
 		return
 	}
-	defer c.reportProtected(ctx, jobsOf(list))
 	member := c.firstMember(ctx, &list.Array)
 	if member == nil || len(member.Results) == 0 {
 		return
