@@ -288,6 +288,10 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.serveVolumes(ctx, conn, *open.Volumes)
 		return
 	}
+	if open.Unfetched != nil {
+		a.serveUnfetched(ctx, conn, *open.Unfetched)
+		return
+	}
 	number, ok := model.ParseJobID(open.Job)
 	if !ok {
 		_ = relay.Refuse(conn, wire.StreamError{Code: "bad_request", Message: "the request has no valid job ID; send an ID like j-7"}) // the client may have disconnected

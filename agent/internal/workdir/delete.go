@@ -12,8 +12,8 @@ import (
 )
 
 // Delete removes the directories of all of a job's attempts, at the request of its owner or an
-// administrator. It returns a wire.HostDeletion state and the number of bytes freed. It works on a
-// full disk, and can take minutes.
+// administrator. With order.Unfetched, it removes only one. It returns a wire.HostDeletion state and
+// the number of bytes freed. It works on a full disk, and can take minutes.
 func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string, freed int64) {
 	unlock, err := d.lockRemoval(ctx)
 	if err != nil {
@@ -61,6 +61,9 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 }
 
 func (d *Dirs) directoriesOf(order wire.DeleteOrder) (dirs []entry) {
+	if order.Unfetched {
+		return d.unfetchedToDelete(order)
+	}
 	cluster := d.Table().Cluster
 	for _, root := range d.Roots() {
 		for _, e := range d.list(root) {

@@ -80,6 +80,7 @@ type Dirs struct {
 	unsynced atomic.Bool   // syncForRetries may have work to do
 	keeper   keeper
 	counter  counter
+	scans    scans
 	journals journals
 	listings sync.Map // cache for listingFor
 	caching  sync.Map // the directory numbers passed to KeepForCaching

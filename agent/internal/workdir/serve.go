@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"os"
 	"time"
 
@@ -126,6 +125,12 @@ func (d *Dirs) listingFor(ctx context.Context, read wire.ServedRead) (*partListi
 // follows symlinks. Errors wrap ErrDeleted, ErrMoved, fs.ErrPermission or pack.ErrChanged, or come
 // from out, ctx or the disk.
 func (d *Dirs) ServePart(ctx context.Context, read wire.ServedRead, out io.Writer) error {
+	if read.Unfetched {
+		var err error
+		if read.Part, err = d.ownedPart(read); err != nil {
+			return err
+		}
+	}
 	o, err := d.listingFor(ctx, read)
 	if err != nil {
 		return err
@@ -192,55 +197,11 @@ func (o *partListing) writeObject(ctx context.Context, out io.Writer, ref bundle
 
 // readIndex decodes the output of writeIndex. The returned part has file lists but no data.
 func readIndex(in io.Reader) (part unpack.Part, version string, _ error) {
-	first, err := readSized(in)
-	if err != nil {
-		return part, "", err
-	}
-	listing, err := pack.List(indexEntries(in), nil, 0)
+	listing, version, err := pack.ReadServedIndex(in)
 	if err != nil {
 		return part, "", err
 	}
 	part.Manifest, part.Source = listing.Unhashed()
 	part.Manifest.Data = nil
-	return part, string(first), nil
-}
-
-func indexEntries(in io.Reader) iter.Seq2[bundle.Entry, error] {
-	return func(yield func(bundle.Entry, error) bool) {
-		for {
-			list, err := readSized(in)
-			if err == io.EOF { // not errors.Is, because a lost connection's error can wrap io.EOF
-				return
-			}
-			var entries []bundle.Entry
-			if err == nil {
-				entries, err = bundle.DecodeList(list)
-			}
-			if err != nil {
-				yield(bundle.Entry{}, err)
-				return
-			}
-			for _, e := range entries {
-				if !yield(e, nil) {
-					return
-				}
-			}
-		}
-	}
-}
-
-func readSized(in io.Reader) ([]byte, error) {
-	var size uint32
-	if err := binary.Read(in, binary.BigEndian, &size); err != nil {
-		return nil, err
-	}
-	if size > bundle.MaxObject {
-		return nil, fmt.Errorf("%w: a list of %d bytes", bundle.ErrInvalid, size)
-	}
-	data := make([]byte, size)
-	_, err := io.ReadFull(in, data)
-	if err == io.EOF {
-		err = io.ErrUnexpectedEOF
-	}
-	return data, err
+	return part, version, nil
 }

@@ -1,0 +1,129 @@
+package workdir
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Users download and delete the directories that Dirs.Unfetched lists, even if the cluster has no
+// record of the job. The leader can then only say who asks, so the host checks the ownership.
+
+// Scan is a call of Dirs.Unfetched that runs in the background.
+type Scan struct {
+	Done chan struct{}
+	Dirs []Unfetched // valid once Done is closed; must not be modified
+}
+
+type scans struct {
+	mu      sync.Mutex // guards running
+	running *Scan
+}
+
+// ScanUnfetched returns the running scan, or starts one as a goroutine of owner. Requests share a
+// scan, because it can outlast all of them.
+func (d *Dirs) ScanUnfetched(ctx context.Context, owner *sync.WaitGroup) *Scan {
+	d.scans.mu.Lock()
+	defer d.scans.mu.Unlock()
+	if d.scans.running != nil {
+		return d.scans.running
+	}
+	scan := &Scan{Done: make(chan struct{})}
+	d.scans.running = scan
+	owner.Go(func() {
+		defer close(scan.Done)
+		scan.Dirs = d.Unfetched(ctx)
+		d.scans.mu.Lock()
+		defer d.scans.mu.Unlock()
+		d.scans.running = nil
+	})
+	return scan
+}
+
+// isOwnedBy reports whether the origin proves that a user of this cluster owns the directory. Only
+// administrators can reach one without such proof.
+func (d *Dirs) isOwnedBy(dir, owner string) bool {
+	o := readOrigin(dir)
+	return owner != "" && o.Owner == owner && o.Cluster == d.Table().Cluster
+}
+
+// numbered returns the directories with a job number in their names, including those set aside.
+func (d *Dirs) numbered(number uint64) (dirs []entry) {
+	for _, root := range d.Roots() {
+		files, _ := os.ReadDir(root) // the root may not exist yet
+		for _, file := range files {
+			if number == 0 || numberOf(file.Name()) != number {
+				continue
+			}
+			if info, err := file.Info(); err == nil {
+				job, _ := model.ParseJobID(file.Name()) // 0 if it was set aside
+				dirs = append(dirs, d.entryOf(filepath.Join(root, file.Name()), job, info))
+			}
+		}
+	}
+	return dirs
+}
+
+func lastLeaseIn(dir string) uint64 {
+	o := readOrigin(dir)
+	return o.runIn(dir).Lease
+}
+
+// unfetchedToDelete returns the directory that an order names, if the caller may delete it. The
+// lease must match, because a later attempt's files are not those that the caller has seen listed.
+func (d *Dirs) unfetchedToDelete(order wire.DeleteOrder) []entry {
+	return slices.DeleteFunc(d.numbered(order.Directory), func(e entry) bool {
+		permitted := order.Admin || d.isOwnedBy(e.path, order.Owner)
+		return !permitted || lastLeaseIn(e.path) != order.Lease
+	})
+}
+
+// findOwned returns an owner's directory with a job number in its name, or ErrDeleted. A lease of 0
+// matches every attempt.
+func (d *Dirs) findOwned(number, lease uint64, owner string) (string, error) {
+	for _, e := range d.numbered(number) {
+		sameAttempt := lease == 0 || lastLeaseIn(e.path) == lease
+		if sameAttempt && d.isOwnedBy(e.path, owner) {
+			return e.path, nil
+		}
+	}
+	return "", ErrDeleted
+}
+
+// ownedPart returns the part with all results in the directory that a read with Unfetched names.
+func (d *Dirs) ownedPart(read wire.ServedRead) (model.LayerPart, error) {
+	part := read.Part
+	dir, err := d.findOwned(part.Directory, part.Lease, read.Owner)
+	if err != nil {
+		return part, err
+	}
+	o := readOrigin(dir)
+	part.Lease, part.Results, part.Part = o.runIn(dir).Lease, o.resultPaths(), model.PartAll
+	if o.RestDeleted {
+		part.Part = model.PartPaths
+	}
+	return part, nil
+}
+
+// MarkServedFetched records that the owner has downloaded the version order.Fetched through
+// ServePart. The directory counts as fetched only while it has that version.
+func (d *Dirs) MarkServedFetched(order wire.UnfetchedOrder) error {
+	defer d.counter.forget(order.Directory)
+	d.names.Lock()
+	defer d.names.Unlock()
+	dir, err := d.findOwned(order.Directory, order.Lease, order.Owner)
+	if err != nil {
+		return err
+	}
+	o := readOrigin(dir)
+	o.Fetched = order.Fetched
+	err = writeOrigin(dir, o, false)
+	d.released.Store(time.Now().UnixNano())
+	return err
+}
