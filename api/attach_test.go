@@ -44,6 +44,14 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		go serveVolumes(there, *open.Volumes)
 		return here, nil
 	}
+	if open.Unfetched != nil {
+		go serveUnfetched(there, *open.Unfetched)
+		return here, nil
+	}
+	if open.Delete != nil && open.Delete.Unfetched {
+		go serveUnfetchedDeletion(there, *open.Delete)
+		return here, nil
+	}
 	if open.Delete != nil {
 		outcome := wire.HostResults{State: wire.DeletionDone, Bytes: 1500}
 		if n.resultsInUse.Load() {

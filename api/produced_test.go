@@ -190,6 +190,13 @@ var unseen = map[string]string{
 	deleteVolumeRoute + " 504":                 "see above",
 	deleteVolumeRoute + " 504 outcome_unknown": "see above",
 
+	listUnfetchedRoute + " 504":                    "see above",
+	listUnfetchedRoute + " 504 outcome_unknown":    "see above",
+	deleteUnfetchedRoute + " 504":                  "see above",
+	deleteUnfetchedRoute + " 504 outcome_unknown":  "see above",
+	unfetchedReceiptRoute + " 504":                 "see above",
+	unfetchedReceiptRoute + " 504 outcome_unknown": "see above",
+
 	fetchedRoute + " 504":                 "see above",
 	fetchedRoute + " 504 outcome_unknown": "see above",
 

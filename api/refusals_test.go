@@ -27,6 +27,8 @@ func sample(r route) (method, path, body string, headers []string) {
 		id = "a-3"
 	case strings.HasPrefix(path, "/v1/devices"):
 		id = "box:gpu0"
+	case r.pattern == readUnfetchedRoute:
+		id, path = "box", path+"?job=j-90"
 	case strings.HasPrefix(path, "/v1/hosts"):
 		id = "box"
 	case strings.HasPrefix(path, "/v1/racks"):
@@ -65,6 +67,8 @@ func sample(r route) (method, path, body string, headers []string) {
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
 			auditClearRoute:               clearingOf("run7"),
 			deleteVolumeRoute:             deletionOf(annsVolume),
+			deleteUnfetchedRoute:          `{"submitter":"ann","job_id":"j-90"}`,
+			unfetchedReceiptRoute:         `{"submitter":"ann","job_id":"j-90","version":"` + sampleID + `"}`,
 			reportRoute:                   `{"lease":3}`,
 			releaseResultsRoute:           `{"lease":3}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,

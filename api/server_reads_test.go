@@ -47,13 +47,13 @@ func (n *node) occupy(classes ...readClass) (release func()) {
 var unlimitedReads = []string{
 	"/healthz", "/readyz", "/openapi.json", "/v1/ca", "/v1/leader", "/v1/whoami", "/v1/sign-in/{id}", "/v1/debug/profile",
 	"/v1/jobs/{id}/attach", "/v1/jobs/{id}/tty/out", "/v1/jobs/{id}/save",
-	"/v1/jobs/{id}/served", "/v1/jobs/{id}/bundle/{sum}", "/v1/jobs/{id}/results/{bundle}/{sum}",
+	"/v1/jobs/{id}/served", "/v1/jobs/{id}/bundle/{sum}", "/v1/jobs/{id}/results/{bundle}/{sum}", "/v1/hosts/{id}/unfetched/files",
 }
 
 func TestEveryReadWaitsForASlotAndIsThenRejected(t *testing.T) {
 	for _, r := range newServer(Config{Logger: slog.New(slog.DiscardHandler)}, nil).routes() {
 		pattern, isGet := strings.CutPrefix(r.pattern, "GET ")
-		isRead := isGet || r.pattern == listVolumesRoute
+		isRead := isGet || r.pattern == listVolumesRoute || r.pattern == listUnfetchedRoute
 		if !isRead || slices.Contains(unlimitedReads, pattern) {
 			if r.readClass() != exempt {
 				t.Errorf("%s is limited", r.pattern)

@@ -171,13 +171,17 @@ func (s *server) openRemote(ctx, life context.Context, leader Leader, who Identi
 	if want.served != nil {
 		route, query = "/served?", want.query
 	}
+	path := "/v1/jobs/" + want.job.ID() + route
+	if want.served != nil && want.served.Unfetched {
+		path = "/v1/hosts/" + url.PathEscape(want.served.Part.Host) + "/unfetched/files?"
+	}
 	opening, cancel := context.WithCancel(life)
 	unwatch := context.AfterFunc(ctx, cancel)
 	deadline, fixed := ctx.Deadline()
 	if !fixed {
 		deadline = time.Now().Add(requestDeadline)
 	}
-	out, err := peer.ForwardRequest(opening, http.MethodGet, "/v1/jobs/"+want.job.ID()+route+query.Encode(), who, nil, deadline)
+	out, err := peer.ForwardRequest(opening, http.MethodGet, path+query.Encode(), who, nil, deadline)
 	if err != nil {
 		return nil, err
 	}
