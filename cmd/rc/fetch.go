@@ -30,7 +30,10 @@ type fetchCmd struct {
 	Watch bool     `short:"w" help:"Keep downloading changes until the job finishes."`
 	Saved bool     `help:"Download the files stored by the job's last rc save."`
 	Force bool     `help:"Move conflicting files to .rc/displaced, for a --mirror job or an output volume."`
-	As    string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+
+	Unfetched bool `help:"Download the job's directories that rc files --unfetched lists, including those of earlier attempts."`
+
+	As string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 
@@ -45,6 +48,10 @@ func (v *fetchCmd) Run(a *app) error {
 	if id, path, ok := strings.Cut(v.Job, ":"); ok { // as for rc cp
 		v.Job, v.Paths = id, append(v.Paths, path)
 	}
+	takesAll := len(v.Paths) == 0 && !v.Watch && !v.Saved && !v.Force
+	if v.Unfetched && !takesAll {
+		return &failure.Usage{Text: "--unfetched downloads whole directories, so it cannot be combined with a path, --watch, --saved or --force"}
+	}
 	show := newMeter(a, a.outcome != nil) // before the client, which prints its notices through it
 	defer show.close()
 	c, err := a.client()
@@ -52,9 +59,14 @@ func (v *fetchCmd) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
+	if v.Unfetched {
+		return v.fetchUnfetched(a, show, nil)
+	}
 	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Force: v.Force, Submitter: v.As, Repeats: v.Watch}))
 	if err != nil && failure.CodeOf(err) == failure.ExitNotFound && !describe.JobID.MatchString(v.Job) && !describe.IsArrayID(v.Job) {
 		return failure.NotFound(fmt.Sprintf("no such job %.100q; for a path, name the job first: rc fetch last %s", v.Job, human.WholeCommand([]string{v.Job})))
+	} else if failure.HasCode(err, wire.CodeNotFound) && describe.JobID.MatchString(v.Job) && takesAll {
+		return v.fetchUnfetched(a, show, err)
 	} else if err != nil {
 		return err
 	}
@@ -68,6 +80,26 @@ func (v *fetchCmd) Run(a *app) error {
 		a.logf("%s", report.Summary())
 	}
 	return v.failed(a, f.ID(), err)
+}
+
+// fetchUnfetched downloads the job's unfetched directories from the hosts. It returns unknown, if
+// that is not nil, unless a host has such a directory.
+func (v *fetchCmd) fetchUnfetched(a *app, show *meter, unknown error) error {
+	c, err := a.clientAs(cmp.Or(v.As, a.conf.Submitter))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	dirs, err := a.cluster(c).UnfetchedDirectories(a.ctx, v.Job, unknown)
+	if err != nil {
+		return v.failed(a, v.Job, err)
+	}
+	report, err := fetch.Directories(a.ctx, c, dirs, a.fetchOptions(show, fetch.Options{}))
+	a.reportFetch(report)
+	if report != nil && (err == nil || len(report.Written) > 0) {
+		a.logf("%s", report.Summary())
+	}
+	return v.failed(a, v.Job, err)
 }
 
 // failed adds the command that resumes the fetch to err, which may be nil.
@@ -84,6 +116,9 @@ func (v *fetchCmd) failed(a *app, id string, err error) error {
 	}
 	if v.Force {
 		words = append(words, "--force")
+	}
+	if v.Unfetched {
+		words = append(words, "--unfetched")
 	}
 	if v.Watch {
 		words = append(words, "--watch")

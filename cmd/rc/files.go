@@ -11,18 +11,28 @@ import (
 )
 
 type filesCmd struct {
-	Job    string `arg:"" help:"ID of your job or job array, or 'last' for your most recent one."`
+	Job    string `arg:"" optional:"" help:"ID of your job or job array, or 'last' for your most recent one."`
 	Path   string `arg:"" optional:"" help:"File or directory to list, relative to the job directory."`
 	Saved  bool   `help:"List the files stored by the job's last rc save."`
 	Delete bool   `help:"Delete all of a finished job's files from its hosts to free disk space."`
 	Purge  bool   `help:"Delete a finished job's files from its hosts, and its code and results from the controllers."`
-	As     string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+	unfetchedFlags
+	As string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	format
 }
 
 func (v *filesCmd) Run(a *app) error {
 	if id, path, ok := strings.Cut(v.Job, ":"); ok && v.Path == "" { // as for rc cp
 		v.Job, v.Path = id, path
+	}
+	if v.Unfetched {
+		return v.runUnfetched(a)
+	}
+	if v.unfetchedFlags != (unfetchedFlags{}) {
+		return &failure.Usage{Text: "--older-than, --host, --user, --all-users and --yes require --unfetched"}
+	}
+	if v.Job == "" {
+		return &failure.Usage{Text: "name a job or an array, or list all your unfetched results with: rc files --unfetched"}
 	}
 	if v.Purge && (v.Path != "" || v.Saved) {
 		return &failure.Usage{Text: "--purge deletes all files of a job, so it cannot be combined with a path or --saved"}

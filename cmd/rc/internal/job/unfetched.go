@@ -1,0 +1,247 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// measuringTries limits the requests while a host measures its directories. The host holds each
+// request for 2 s, so this is about a minute.
+const measuringTries = 30
+
+// UnfetchedQuery selects results that nobody has fetched. The zero value selects all of the caller's.
+type UnfetchedQuery struct {
+	ID        string // a complete job ID or array ID
+	Host      string
+	User      string // for administrators, like AllUsers
+	AllUsers  bool
+	OlderThan time.Duration
+}
+
+func (q UnfetchedQuery) selects(r wire.UnfetchedResults) bool {
+	inArray := !describe.IsArrayID(q.ID) || r.Array == q.ID
+	return inArray && r.Age() >= q.OlderThan
+}
+
+// Measuring means that a host needs some time to find the sizes of its directories.
+type Measuring struct{ Host string }
+
+func (e Measuring) String() string {
+	return fmt.Sprintf("host %s is measuring its directories", e.Host)
+}
+
+// Unfetched lists the results that q selects. Check the state of each host in the list.
+func (c Cluster) Unfetched(ctx context.Context, q UnfetchedQuery) (*wire.UnfetchedList, error) {
+	request := wire.UnfetchedRequest{Host: q.Host, User: q.User, AllUsers: q.AllUsers}
+	if _, isJob := model.ParseJobID(q.ID); isJob {
+		request.JobID = q.ID
+	} else if q.ID != "" && !describe.IsArrayID(q.ID) {
+		return nil, &failure.Usage{Text: fmt.Sprintf("%.100q is not a complete ID, such as j-12; to list the IDs, run: rc files --unfetched", q.ID)}
+	}
+	for try := 1; ; try++ {
+		list, err := c.Client.Unfetched(ctx, request)
+		if failure.HasCode(err, wire.CodeNotFound) && q.Host == "" { // only the route can be missing
+			return nil, errors.New("the controllers are too old to list unfetched results; ask an administrator to upgrade them")
+		} else if err != nil {
+			return nil, err
+		}
+		slow := slices.IndexFunc(list.Hosts, func(h wire.UnfetchedHost) bool { return h.State == wire.InventoryMeasuring })
+		if slow < 0 || try == measuringTries {
+			list.Results = slices.DeleteFunc(list.Results, func(r wire.UnfetchedResults) bool { return !q.selects(r) })
+			return list, nil
+		}
+		if try == 1 {
+			c.emit(Measuring{list.Hosts[slow].Host})
+		}
+	}
+}
+
+// UnfetchedDirectories returns the caller's unfetched directories of a job. unknown is the error from
+// looking up the job in the history, or nil. It takes precedence if no directory is found.
+func (c Cluster) UnfetchedDirectories(ctx context.Context, id string, unknown error) ([]wire.UnfetchedResults, error) {
+	if err := NoArray(id); err != nil {
+		return nil, err
+	}
+	list, err := c.Unfetched(ctx, UnfetchedQuery{ID: id})
+	if err != nil {
+		return nil, cmp.Or(unknown, err)
+	}
+	return directoriesIn(list, id, unknown)
+}
+
+// directoriesIn returns the directories in the list for one job, or an error if there are none.
+func directoriesIn(list *wire.UnfetchedList, id string, unknown error) ([]wire.UnfetchedResults, error) {
+	dirs := slices.DeleteFunc(list.Results, func(r wire.UnfetchedResults) bool { return r.Kind == wire.UnfetchedLastCopy })
+	switch {
+	case len(dirs) > 0:
+		return dirs, nil
+	case unknown != nil:
+		return nil, unknown
+	}
+	return nil, failure.NotFound(fmt.Sprintf("no host lists an unfetched directory of yours for job %s; see: rc files --unfetched", id))
+}
+
+// deleteWithoutRecord deletes the unfetched directories of the job out.ID, which is not in the
+// history, and adds them to out. It returns unknown if there are none.
+func (c Cluster) deleteWithoutRecord(ctx context.Context, out *Deletion, unknown error) error {
+	if describe.IsArrayID(out.ID) {
+		return unknown
+	}
+	list, err := c.Unfetched(ctx, UnfetchedQuery{ID: out.ID, AllUsers: true})
+	if failure.HasCode(err, wire.CodeForbidden) { // the caller is no administrator
+		list, err = c.Unfetched(ctx, UnfetchedQuery{ID: out.ID})
+	}
+	if err != nil {
+		return unknown
+	}
+	dirs, err := directoriesIn(list, out.ID, unknown)
+	if err != nil {
+		return err
+	}
+	out.Jobs = []wire.ResultsDeletion{{JobID: out.ID}}
+	for _, dir := range dirs {
+		done, err := c.deleteDirectory(ctx, dir)
+		if err != nil {
+			return err
+		}
+		out.Jobs[0].Hosts = append(out.Jobs[0].Hosts, done)
+	}
+	return nil
+}
+
+func (c Cluster) deleteDirectory(ctx context.Context, dir wire.UnfetchedResults) (wire.HostDeletion, error) {
+	done, err := c.repeatDeletion(ctx, dir.JobID, func(ctx context.Context, id string) (*wire.ResultsDeletion, error) {
+		done, err := c.Client.DeleteUnfetched(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		return &wire.ResultsDeletion{JobID: id, Hosts: []wire.HostDeletion{*done}}, nil
+	})
+	if err != nil {
+		return wire.HostDeletion{}, err
+	}
+	return done.Hosts[0], nil
+}
+
+// UnfetchedDeletion is the result of DeleteUnfetched.
+type UnfetchedDeletion struct {
+	Deleted []wire.UnfetchedResults `json:"deleted"`
+	Kept    []KeptResults           `json:"kept"`
+	// Hosts says whether each host has listed all of its results, as in wire.UnfetchedList.
+	Hosts []wire.UnfetchedHost `json:"hosts"`
+}
+
+// KeptResults are results that were selected, but not deleted.
+type KeptResults struct {
+	wire.UnfetchedResults
+	State string `json:"state"` // as in wire.HostDeletion
+}
+
+func (k KeptResults) String() string {
+	switch {
+	case k.State == wire.DeletionInUse:
+		return fmt.Sprintf("kept the results of job %s, because a job, a hold or a transfer needs them; try again when it finishes", k.JobID)
+	case k.Host == "":
+		return fmt.Sprintf("a controller has not confirmed the deletion for job %s; check rc status, then run: rc files %[1]s --purge", k.JobID)
+	}
+	return deletionText(k.JobID, wire.HostDeletion{Host: k.Host, State: k.State})
+}
+
+// Summary returns one line about the deleted results.
+func (d *UnfetchedDeletion) Summary() string { return "deleted " + UnfetchedText(d.Deleted) }
+
+// UnfetchedText describes results by their number of jobs and total size.
+func UnfetchedText(results []wire.UnfetchedResults) string {
+	jobs, bytes := map[string]bool{}, int64(0)
+	for _, r := range results {
+		jobs[r.JobID] = true
+		bytes += r.Bytes
+	}
+	return fmt.Sprintf("the unfetched results of %s (%s)", textfmt.Count(len(jobs), "job"), human.BytesText(bytes))
+}
+
+func (d *UnfetchedDeletion) add(r wire.UnfetchedResults, state string) {
+	switch state {
+	case wire.DeletionDone:
+		d.Deleted = append(d.Deleted, r)
+	case wire.DeletionNothing: // somebody else has deleted it, or the job has run again
+	default:
+		d.Kept = append(d.Kept, KeptResults{r, state})
+	}
+}
+
+// DeleteUnfetched deletes the results in a list that Unfetched has returned for q. Unless q names a
+// host, it also purges the controllers' copies of those results. After an error, the result has what
+// was processed so far.
+func (c Cluster) DeleteUnfetched(ctx context.Context, q UnfetchedQuery, list *wire.UnfetchedList) (*UnfetchedDeletion, error) {
+	out := &UnfetchedDeletion{Deleted: []wire.UnfetchedResults{}, Kept: []KeptResults{}, Hosts: list.Hosts}
+	listed, away := map[string]bool{}, map[string]bool{}
+	for _, r := range list.Results {
+		switch {
+		case r.InUse:
+			out.add(r, wire.DeletionInUse)
+		case r.Kind == wire.UnfetchedLastCopy:
+			listed[r.JobID] = true
+		case away[r.Host]:
+			out.add(r, wire.DeletionHostAway)
+		default:
+			done, err := c.deleteDirectory(ctx, r)
+			if err != nil {
+				return out, err
+			}
+			out.add(r, done.State)
+			away[r.Host] = done.State == wire.DeletionHostAway
+			if r.Kind != wire.UnfetchedNotInHistory {
+				listed[r.JobID] = true
+			}
+		}
+	}
+	if q.Host != "" || len(listed) == 0 {
+		return out, nil
+	}
+	return out, c.purgeLastCopies(ctx, q, listed, out)
+}
+
+// purgeLastCopies purges the last copies that q selects, if their jobs are in listed. It lists them
+// again, because deleting a directory turns the controllers' second copy into a last one.
+func (c Cluster) purgeLastCopies(ctx context.Context, q UnfetchedQuery, listed map[string]bool, out *UnfetchedDeletion) error {
+	anyAge := q
+	anyAge.OlderThan = 0
+	left, err := c.Unfetched(ctx, anyAge)
+	if err != nil {
+		return err
+	}
+	onHost := map[string]bool{} // a purge would delete these directories too
+	for _, r := range left.Results {
+		onHost[r.JobID] = onHost[r.JobID] || r.Kind != wire.UnfetchedLastCopy
+	}
+	for _, r := range left.Results {
+		if r.Kind != wire.UnfetchedLastCopy || !listed[r.JobID] || !q.selects(r) {
+			continue
+		}
+		if r.InUse || onHost[r.JobID] {
+			out.add(r, wire.DeletionInUse)
+			continue
+		}
+		switch done, err := c.deleteOnHosts(ctx, r.JobID, true); {
+		case err != nil:
+			return err
+		case len(done.Purge.Controllers) > 0:
+			out.add(r, wire.DeletionFailed)
+		default:
+			out.add(r, wire.DeletionDone)
+		}
+	}
+	return nil
+}
