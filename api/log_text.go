@@ -371,6 +371,8 @@ func reportWords(body any) string {
 		return b.Host + " reported the upload of the results of " + model.JobID(b.Job)
 	case *command.ResultsRelease:
 		return b.Host + " left the last copy of the results of " + model.JobID(b.Job) + " to the controllers"
+	case *command.ResultsFetched:
+		return "the results of " + model.JobID(b.Job) + " were downloaded"
 	case *command.ResultsEvict:
 		return "the leader deleted the last copies of some results to free disk space for an unfinished job"
 	case *command.DeviceFault:

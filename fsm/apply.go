@@ -137,6 +137,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.tokenExchange(b)
 	case *command.TokenRevoke:
 		return t.tokenRevoke(b)
+	case *command.ResultsFetched:
+		return t.resultsFetched(b)
 	case *command.ResultsDelete:
 		return t.resultsDelete(b)
 	case *command.CARotate, *command.LeaderTransfer, *command.VolumeDelete:

@@ -39,6 +39,7 @@ func (v *View) indexWork(old, now *model.Job) {
 	v.directories.move(was.directory, is.directory)
 	v.bound.move(was.bound, is.bound)
 	v.indexStored(old, now)
+	v.receipts.move(receiptKeyOf(old), receiptKeyOf(now))
 	v.spared.move(was.spared, is.spared)
 	v.readers.move(old, now, sourcesOfReader, sharesSources)
 }

@@ -50,6 +50,7 @@ type View struct {
 	directories index[namedKey]        // jobs by the host whose directory they need
 	bound       index[namedKey]        // jobs by the host to which they are bound
 	results     index[namedKey]        // jobs whose stored results are needed, by their owner and bundle
+	receipts    index[namedKey]        // jobs with a Work.Receipt, by host, then by its serial
 	spared      index[namedKey]        // finished jobs that must not be pruned, by submitter
 	keptResults index[scheduler.Order] // finished jobs with stored results, by keptSinceMS
 	gaveUp      index[scheduler.Order] // jobs by Work.EvictedAtMS
@@ -219,7 +220,7 @@ func (v *View) indexes() []keys {
 		&v.queue, &v.byState, &v.byEnd, &v.byStart, &v.byHold, &v.sessions, &v.pinned, &v.bySelector, &v.byDevice, &v.bySubmitter, &v.requestAge, &v.copies,
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
 		&v.readers, &v.directories, &v.bound, &v.results, &v.spared, &v.refused, &v.repeats,
-		&v.away, &v.earlierDirs,
+		&v.away, &v.earlierDirs, &v.receipts,
 		&v.keptResults, &v.gaveUp, &v.byWorth, &v.transfers,
 	}
 }

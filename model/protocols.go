@@ -36,4 +36,6 @@ const (
 	ProtocolSetup = 8
 	// ProtocolVolumes mounts volumes.
 	ProtocolVolumes = 10
+	// ProtocolReceipts receives the downloads that the lease table records (Work.Receipt).
+	ProtocolReceipts = 13
 )

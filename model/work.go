@@ -79,8 +79,11 @@ type Work struct {
 	// LastCopy is set if the host that ran the job may have deleted its own copy of the results, so
 	// that only the controllers still have them.
 	LastCopy bool `cbor:"509,keyasint,omitempty"`
+	// Retained is set if the controllers have a last copy of a finished job's files that the owner
+	// has not fetched. The job then stays in the history. It is set only from feature level 11 on.
+	Retained bool `cbor:"1471,keyasint,omitempty"`
 	// EvictedAtMS is when the controllers deleted the last copy of the results to free space, or 0
-	// if they have not.
+	// if they have not. It is set only below feature level 11.
 	EvictedAtMS int64 `cbor:"510,keyasint,omitempty"`
 	// LastResort is set, only below feature level 11, once a job that no host had disk space for has
 	// been given a second try. It exists so that old Raft logs replay identically.
@@ -102,6 +105,10 @@ type Work struct {
 	// PurgedResults lists the storage IDs (Bundle.ID) of the purged results, each preceded by a
 	// space, so that a purge can be repeated.
 	PurgedResults string `cbor:"990,keyasint,omitempty"`
+
+	// Receipt is zero until the owner has downloaded the final results. It is set only from feature
+	// level 11 on.
+	Receipt Receipt `cbor:"1480,keyasint,omitzero"`
 }
 
 // Run describes the most recent attempt in which a job's program started, and therefore where its
@@ -136,6 +143,8 @@ type Version struct {
 	Final bool `cbor:"5,keyasint,omitempty"`
 	// ProgressMS is the total runtime that went into these files (see Run.ProgressMS).
 	ProgressMS int64 `cbor:"843,keyasint,omitempty"`
+	// Fetched is set if the owner has downloaded all of these files, from feature level 11 on.
+	Fetched bool `cbor:"1470,keyasint,omitempty"`
 }
 
 // Current reports whether Stored contains the final results of the latest attempt.

@@ -73,6 +73,8 @@ const (
 
 	KindLeaderTransfer Kind = 66
 	KindVolumeDelete   Kind = 67
+
+	KindResultsFetched Kind = 68
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -170,6 +172,8 @@ func (k Kind) String() string {
 		return "results.evict"
 	case KindResultsDelete:
 		return "results.delete"
+	case KindResultsFetched:
+		return "results.fetched"
 	case KindGroupSet:
 		return "group.set"
 	case KindGroupRemove:
@@ -286,6 +290,8 @@ func newBody(k Kind) any {
 		return new(ResultsEvict)
 	case KindResultsDelete:
 		return new(ResultsDelete)
+	case KindResultsFetched:
+		return new(ResultsFetched)
 	case KindGroupSet:
 		return new(GroupSet)
 	case KindGroupRemove:
@@ -402,6 +408,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindResultsEvict, true
 	case *ResultsDelete:
 		return KindResultsDelete, true
+	case *ResultsFetched:
+		return KindResultsFetched, true
 	case *GroupSet:
 		return KindGroupSet, true
 	case *GroupRemove:

@@ -118,6 +118,7 @@ var additions = levelTable{
 	kindAt[TokenUse](LevelSignIn),
 	kindAt[LeaderTransfer](LevelAuditedActions),
 	kindAt[VolumeDelete](LevelAuditedActions),
+	kindAt[ResultsFetched](LevelReceipts),
 
 	fieldAt(LevelRevokedNames, func(b *TokenCreate) bool { return b.SameUser }),
 	fieldAt(LevelRevokedNames, func(b *PersonSet) bool { return b.SameUser }),
