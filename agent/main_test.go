@@ -491,6 +491,8 @@ func (*control) FeatureLevel() uint32            { return 0 }
 func (*control) UptimeMS() int64                 { return 0 }
 func (*control) ReconnectSpread() time.Duration  { return 0 }
 
+func (*control) Receipts(string, uint64) []wire.Receipt { return nil }
+
 func (*control) Directories(string, uint64) (wire.Directories, bool) {
 	return wire.Directories{}, false
 }

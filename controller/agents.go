@@ -161,6 +161,11 @@ func (a agents) Directories(host string, term uint64) (wire.Directories, bool) {
 	return session.DirectoriesOf(view, host), true
 }
 
+// Receipts implements session.Backend.
+func (a agents) Receipts(host string, after uint64) []wire.Receipt {
+	return session.ReceiptsOf(a.c.machine.View(), host, after)
+}
+
 // Started implements session.Backend. An agent reports all its running jobs in each new session.
 // After a failover, the lease table already shows nearly all of them as running, so those reports
 // need no Raft log entry.

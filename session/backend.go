@@ -75,6 +75,9 @@ type Backend interface {
 	// upload. known is as for Desired.
 	Directories(host string, term uint64) (list wire.Directories, known bool)
 
+	// Receipts returns the result of ReceiptsOf for the current cluster state.
+	Receipts(host string, after uint64) []wire.Receipt
+
 	// FeatureLevel, UptimeMS and ReconnectSpread return what hosts receive in wire.HeartbeatAck. They
 	// must not block.
 	FeatureLevel() uint32

@@ -79,6 +79,7 @@ func samples() map[string]wire.AgentMessage {
 		"announcement": {Announcement: &wire.Announcement{Generation: 1, Term: 6, Leader: "c2", Addr: "127.0.0.1:7002"}},
 		"directories": {Directories: &wire.Directories{Generation: 1, Index: 905, Keep: []uint64{7}, Uploads: []wire.Upload{{JobRef: model.JobRef{Job: 7, Lease: 41},
 			Directory: 6, Request: 2, Results: []string{"out"}, Owner: "ab", Account: "ann", Device: "box:gpu0", Failed: true, Bundle: "cd"}}}},
+		"receipts":    {Receipts: &wire.Receipts{List: []wire.Receipt{{Directory: 6, Owner: "ab", Digest: "cd", Serial: 905}}}},
 		"bytes_hello": {BytesHello: &wire.BytesHello{Host: "box", Instance: "i", Term: 5}},
 	}
 }

@@ -153,6 +153,7 @@ func (h *host) orderCount() int { h.mu.Lock(); defer h.mu.Unlock(); return len(h
 func (h *host) pending() int    { h.mu.Lock(); defer h.mu.Unlock(); return len(h.outcomes) }
 func (h *host) trace() []string { h.mu.Lock(); defer h.mu.Unlock(); return slices.Clone(h.events) }
 
+func (*host) Receipts([]wire.Receipt)            {}
 func (*host) Directories(wire.Directories)       {}
 func (*host) SetFeatureLevel(uint32)             {}
 func (*host) SetUptime(int64)                    {}

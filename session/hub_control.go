@@ -61,6 +61,8 @@ type controlSession struct {
 	lastList *wire.Directories // used only by lead
 	listDue  atomic.Bool       // an outcome was acknowledged since lastList
 
+	lastSerial uint64 // of the last receipt that was sent; used only by lead
+
 	mu             sync.Mutex // guards the fields below
 	leading        bool
 	role           Role
@@ -271,6 +273,9 @@ func (s *controlSession) lead(role Role) error {
 			return err
 		}
 		if err := s.sendDirectories(role); err != nil {
+			return err
+		}
+		if err := s.sendReceipts(); err != nil {
 			return err
 		}
 		select {

@@ -100,6 +100,8 @@ type Handler interface {
 
 	// Directories receives the job directories to retain and the results to upload.
 	Directories(wire.Directories)
+	// Receipts receives downloads of results. Each session repeats the earlier ones.
+	Receipts([]wire.Receipt)
 	// SetFeatureLevel and SetUptime receive the values of each wire.HeartbeatAck from the leader.
 	SetFeatureLevel(level uint32)
 	SetUptime(ms int64)

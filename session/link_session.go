@@ -237,6 +237,10 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 		s.link.handler.Acked(*msg.OutcomeAck)
 	case msg.Directories != nil:
 		return nil, s.handleDirectories(*msg.Directories)
+	case msg.Receipts != nil:
+		if s.welcomed {
+			s.link.handler.Receipts(msg.Receipts.List)
+		}
 	case msg.FaultAck != nil:
 		if key := msg.FaultAck.Fault; msg.FaultAck.Code != "" {
 			s.faults[key] = faultState{acked: true}

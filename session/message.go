@@ -111,6 +111,8 @@ func describe(msg wire.AgentMessage) string {
 		return "announcement"
 	case msg.Directories != nil:
 		return "directories"
+	case msg.Receipts != nil:
+		return "receipts"
 	}
 	return "message"
 }

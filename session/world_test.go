@@ -398,7 +398,9 @@ func bytesHello(host, instance string, term uint64) wire.BytesHello {
 	return wire.BytesHello{Host: host, Instance: instance, Term: term}
 }
 
-func (*node) Refused(string, Refusal)                             {}
-func (*node) FeatureLevel() uint32                                { return 0 }
-func (*node) UptimeMS() int64                                     { return 0 }
+func (*node) Refused(string, Refusal)                {}
+func (*node) FeatureLevel() uint32                   { return 0 }
+func (*node) UptimeMS() int64                        { return 0 }
+func (*node) Receipts(string, uint64) []wire.Receipt { return nil }
+
 func (*node) Directories(string, uint64) (wire.Directories, bool) { return wire.Directories{}, false }

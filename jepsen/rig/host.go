@@ -533,6 +533,7 @@ func (s *hostSource) Next(ctx context.Context) (relay.Record, error) {
 
 // The next methods of session.Handler concern files and GPUs, which a Host does not have.
 
+func (h *Host) Receipts([]wire.Receipt)           {}
 func (h *Host) Directories(wire.Directories)      {}
 func (h *Host) SetUptime(int64)                   {}
 func (h *Host) LowDisk() *wire.LowDisk            { return nil }
