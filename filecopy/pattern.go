@@ -129,3 +129,13 @@ func requested(sources []string) func(name string) bool {
 		return contents || literal[name] || slices.ContainsFunc(patterns, func(p string) bool { return matchName(p, name) })
 	}
 }
+
+// Selects reports whether a source of a Pull with Options.Patterns refers to name. Both must be
+// clean, slash-separated paths.
+func Selects(source, name string) bool {
+	patterns, _ := alternatives(source) // Pull reports the error
+	parts := strings.Split(name, "/")
+	return source == name || slices.ContainsFunc(patterns, func(p string) bool {
+		return slices.EqualFunc(strings.Split(p, "/"), parts, matchName)
+	})
+}

@@ -46,6 +46,7 @@ type receiver struct {
 	report  func(Progress)
 
 	guardsNamed bool         // guard also applies to sources that the user named
+	verifies    bool         // Options.Verify
 	summarize   func(string) // for a Pull: like note, but not limited by maxNotes
 
 	done    done      // the result
@@ -420,7 +421,9 @@ func (r *receiver) looksCurrent(i int, e *entry, there fs.FileInfo) bool {
 	if r.sync != nil { // the sync plan has already determined that this file must be sent
 		return false
 	}
-	needsChecksum := i == 0 && !r.onHost && e.Size > 0
+	singleDownload := i == 0 && !r.onHost
+	verified := r.verifies && !e.Unchanged
+	needsChecksum := (singleDownload || verified) && e.Size > 0
 	return !needsChecksum && sameSizeAndTime(e, there)
 }
 

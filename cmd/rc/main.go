@@ -191,6 +191,7 @@ func run() int {
 	}
 	a.outcome = newOutcome(parsed)
 	if err = a.expandNumbers(); err == nil {
+		a.resendReceipts(parsed.Command())
 		err = a.explainArguments(parsed.Run(a))
 	}
 	a.reportAge()

@@ -58,7 +58,7 @@ var owners = map[string][]string{
 	"github.com/fxamacker/cbor/v2":             {"internal/codec"},
 	"github.com/klauspost/compress":            {"internal/compress"},
 	"github.com/tidwall/btree":                 {"internal/sorted"},
-	"golang.org/x/sync":                        {"api", "api/internal/gateway", "cmd/rc/internal/fetch", "cmd/rc/internal/volume", "cmd/rc/internal/slurm/runner", "controller", "controller/internal/bundling", "internal/bundle/unpack", "agent/internal/workdir", "raftnode"},
+	"golang.org/x/sync":                        {"api", "api/internal/gateway", "cmd/rc/internal/fetch", "cmd/rc/internal/files", "cmd/rc/internal/volume", "cmd/rc/internal/slurm/runner", "controller", "controller/internal/bundling", "internal/bundle/unpack", "agent/internal/workdir", "raftnode"},
 	"github.com/google/uuid":                   {"internal/ident"},
 	"github.com/git-pkgs/gitignore":            {"internal/worktree"},
 	"github.com/pelletier/go-toml/v2":          {"cmd/rc/internal/python", "cmd/rc/internal/diagnosis"},

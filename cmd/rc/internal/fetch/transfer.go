@@ -43,6 +43,7 @@ var ErrAbsent = errors.New("no such result")
 type transfer struct {
 	*Fetcher
 	report     *Report
+	listing    *files.List        // nil with fromRecord
 	results    []*result          // parents first
 	members    *wire.ArrayMembers // nil except for an array
 	attempt    *wire.Job          // the job when it was listed; nil for an array

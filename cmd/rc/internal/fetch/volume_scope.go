@@ -24,6 +24,9 @@ import (
 	"rcd/wire"
 )
 
+// parallelViews is the number of concurrent requests for the members of an array.
+const parallelViews = 8
+
 // This file decides which parts of which output volumes a fetch covers.
 
 // selection splits the requested paths between the job's results and its volumes.
@@ -136,7 +139,7 @@ func (f *Fetcher) memberViews(ctx context.Context) (views []*wire.JobView, ended
 	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
 	views = make([]*wire.JobView, len(members))
 	requests, ctx := errgroup.WithContext(ctx)
-	requests.SetLimit(parallelReceipts)
+	requests.SetLimit(parallelViews)
 	for i, m := range members {
 		requests.Go(func() (err error) {
 			views[i], err = f.owner.JobView(ctx, m.JobID)

@@ -46,8 +46,10 @@ type List struct {
 	job        *wire.Job     // nil for an array
 	volumes    model.Volumes // the job's volumes, or one array member's
 
-	locateVolume stored.VolumeLocator
-	transfers    *Transfers
+	locateVolume  stored.VolumeLocator
+	transfers     *Transfers
+	wantsReceipts bool // Query.Receipts
+	inventories   []inventory
 	// shared parallels Warnings, but omits job IDs from the text so that identical warnings from
 	// array members can be grouped.
 	shared []sharedWarning
@@ -149,6 +151,8 @@ type Query struct {
 	LocateVolume stored.VolumeLocator
 	// Transfers, if not nil, keeps the hosts' transfer jobs open for Pull. The caller must close it.
 	Transfers *Transfers
+	// Receipts prepares the list for List.Receipts.
+	Receipts bool
 }
 
 // Of lists the results for a user-supplied job ID or array ID.
@@ -201,6 +205,7 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 		return nil, err
 	}
 	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted, volumes: job.Volumes, locateVolume: q.LocateVolume, transfers: q.Transfers}
+	l.wantsReceipts = q.Receipts
 	add := l.addJob
 	_, inVolume := job.Volumes.At(q.Path)
 	switch {
@@ -402,6 +407,7 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 			l.volumes = lists[i].volumes
 		}
 		l.Deleted = append(l.Deleted, lists[i].Deleted...)
+		l.inventories = append(l.inventories, lists[i].inventories...)
 		l.shared, l.Incomplete = append(l.shared, lists[i].shared...), l.Incomplete || lists[i].Incomplete
 	}
 	return nil
