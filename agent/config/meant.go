@@ -12,7 +12,6 @@ import (
 	"rcd/agent/probe"
 	"rcd/agent/spool"
 	"rcd/internal/yamlconf"
-	"rcd/model"
 )
 
 // interpret replaces the values whose meaning is clear by their usual form, and adds a notice to d for
@@ -107,7 +106,9 @@ func (f *fileConfig) interpretNumbers(d *yamlconf.Document) {
 	limitNotice(d, "image_timeout", f.ImageTimeout, defaultImageTimeout)
 	unsetNotice(d, "keep_jobs", f.KeepJobs, defaultKeepJobs)
 	unsetNotice(d, "keep_bytes", f.KeepBytes, defaultKeepBytes)
-	unsetNotice(d, "keep_directories", f.KeepDirectories, model.DefaultKeepResults)
+	if f.KeepDirectories <= 0 && d.Has("keep_directories") {
+		d.Noticef(d.Line("keep_directories"), "keep_directories is %v, so unfetched results stay and other files expire as usual; remove the key", f.KeepDirectories)
+	}
 	unsetNotice(d, "probe_interval", f.Probes.Interval, defaultProbeInterval)
 	limitNotice(d, "probe_timeout", f.Probes.Timeout, defaultProbeTimeout)
 	limitNotice(d, "verify_timeout", f.Verify.Timeout, defaultVerifyTimeout)

@@ -50,6 +50,7 @@ func TestDoubtfulValuesStartWithANoticeAndItsLine(t *testing.T) {
 		"devices:\n- name: a\n  timeout: -1s":     ":4: devices[0].timeout is -1s, so the default 1m0s applies",
 		device + "kill_grace: -1s":                ":3: kill_grace is -1s, so the default 10s applies",
 		device + "keep_jobs: 0":                   ":3: keep_jobs is 0, so the default 1000 applies",
+		device + "keep_directories: 0s":           ":3: keep_directories is 0s, so unfetched results stay",
 		device + "spool_bound: 100":               fmt.Sprintf(":3: spool_bound is 100 bytes, so the minimum %dK applies", spool.MinBound>>10),
 		device + "probe_dir: $HOME/p":             ":3: probe_dir contains $HOME",
 		device + "metrics: 9100":                  ":3: metrics is read as :9100",
