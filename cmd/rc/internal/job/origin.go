@@ -85,8 +85,8 @@ type secretFile struct {
 	Overrides bool `json:"overrides,omitempty"`
 }
 
-// originRetention is how long origins are stored: enough for a long job plus the 30-day retention
-// of its results.
+// originRetention is how long origins are stored. Unfetched results can be older. They are then
+// fetched as on another machine, except that projectOf can still find the project of a --mirror job.
 const originRetention = 90 * 24 * time.Hour
 
 // originPath returns the cache file for a submission, or "". The timestamp distinguishes equal IDs

@@ -28,8 +28,8 @@ const (
 	// gain little from that, so they stay in mapFormat, which rc 0.7 can read.
 	mapFormat   = 1
 	columnsFrom = 5000
-	// retention is how long jobs stay in the record: enough for a long job plus the 30 days for
-	// which its results are stored.
+	// retention is how long uploads and fetched jobs stay in the record. Unfetched jobs do not
+	// expire, because hosts keep their results.
 	retention = 90 * 24 * time.Hour
 	lockPoll  = 50 * time.Millisecond
 	// slowLock is how long Update waits for the lock before it notifies the user.
@@ -58,7 +58,7 @@ func (j Job) compare(other Job) int {
 // Before reports whether j was submitted before other.
 func (j Job) Before(other Job) bool { return j.compare(other) < 0 }
 
-// expired reports whether a job is too old to stay in the record.
+// expired reports whether a job is older than retention.
 func (j Job) expired() bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention }
 
 // Progress records how much of a job's results the project has fetched.
@@ -295,9 +295,19 @@ func (r *Record) Save() error {
 	r.forgetSettledSizes()
 	maps.DeleteFunc(r.Bundles, func(id string, s submit) bool { return time.Since(s.At) > retention && !r.isAwaited(id) })
 	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return j.expired() })
-	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return j.expired() })
-	maps.DeleteFunc(r.NoResults, func(j Job, _ bool) bool { return j.expired() })
+	r.expireJobs()
 	return r.write()
+}
+
+// expireJobs drops old jobs, unless they may have unfetched results. Without its entry, a job would
+// not be fetched into the project, and submissions would not mention its results.
+func (r *Record) expireJobs() {
+	awaited := map[Job]bool{}
+	for _, by := range r.Unfetched {
+		awaited[by] = true
+	}
+	maps.DeleteFunc(r.Jobs, func(j Job, p Progress) bool { return j.expired() && !p.NeedsReminder() && !awaited[j] })
+	maps.DeleteFunc(r.NoResults, func(j Job, _ bool) bool { return j.expired() && !awaited[j] })
 }
 
 // FolderOf returns a path's top-level directory, or Top for a file in the project root.
