@@ -1,7 +1,6 @@
 package model
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 )
@@ -16,13 +15,19 @@ const pausedUsersLabel = "rcd_paused_users"
 // maxPausedUsersLabel is the longest label value that an agent reports, in bytes.
 const maxPausedUsersLabel = 1024
 
+// Commas separate the users in the label, and a user name can contain them.
+var (
+	escapeCommas   = strings.NewReplacer("%", "%25", ",", "%2C")
+	unescapeCommas = strings.NewReplacer("%25", "%", "%2C", ",")
+)
+
 // PausedUsersLabels returns the labels that an agent sets on every device and CPU slot of its host
 // to pause users, or nil if there are none. It omits the users who do not fit in a label. The host
 // refuses their jobs one by one (RefusalUnfetched).
 func PausedUsersLabels(users []string) map[string]string {
 	var list string
 	for _, user := range slices.Compact(slices.Sorted(slices.Values(users))) {
-		longer := strings.TrimPrefix(list+","+url.PathEscape(user), ",") // a name can contain commas
+		longer := strings.TrimPrefix(list+","+escapeCommas.Replace(user), ",")
 		if len(longer) <= maxPausedUsersLabel {
 			list = longer
 		}
@@ -41,8 +46,8 @@ func (d *Device) PausedUsers() (users []string) {
 		return nil
 	}
 	for escaped := range strings.SplitSeq(list, ",") {
-		if user, err := url.PathUnescape(escaped); err == nil && user != "" {
-			users = append(users, user)
+		if escaped != "" {
+			users = append(users, unescapeCommas.Replace(escaped))
 		}
 	}
 	return users
