@@ -3,10 +3,8 @@ package api
 import (
 	"cmp"
 	"iter"
-	"maps"
 	"net/http"
 	"slices"
-	"time"
 
 	"rcd/internal/bundle"
 	"rcd/model"
@@ -87,7 +85,7 @@ func (v *view) unstoredResults(r *http.Request, _ Identity) (any, error) {
 			if j.Work == nil || j.Work.Run.Host != host {
 				continue
 			}
-			if results, ok := unstoredOf(j); ok && (results.Needed || !v.hasExpired(j)) {
+			if results, ok := unstoredOf(v.withoutExpired(j)); ok && (results.Needed || !v.hasExpired(j)) {
 				out = append(out, results)
 			}
 		}
@@ -103,6 +101,23 @@ func (v *view) unstoredResults(r *http.Request, _ Identity) (any, error) {
 		return 1
 	})
 	return out, nil
+}
+
+// withoutExpired returns j without its stored results if they have expired on the controllers and
+// the host has not deleted its copy.
+func (v *view) withoutExpired(j *model.Job) *model.Job {
+	w := *j.Work
+	kept := !j.State.Terminal() || w.Read || w.Retained
+	if kept || w.LastCopy || w.Stored == nil {
+		return j
+	}
+	if v.now.UnixMilli() <= v.TimeAfter(max(j.FinishedAtMS, w.Stored.AtMS), v.KeepResultsMS()) {
+		return j
+	}
+	row := *j
+	w.Stored, w.Rest = nil, nil
+	row.Work = &w
+	return &row
 }
 
 // unstoredOf describes the files from a job's last attempt that the controllers do not store, and
@@ -135,35 +150,15 @@ func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 }
 
 // hasExpired estimates from the retention period whether the host has deleted a finished job's
-// files. Hosts do not report such deletions.
+// files. Hosts do not report such deletions, and keep unfetched results.
 func (v *view) hasExpired(j *model.Job) bool {
+	if v.AllowsUnlimitedRetention() && j.Work.Receipt == (model.Receipt{}) {
+		return false
+	}
 	settings := v.Settings()
 	retentionMS := max(settings.KeepResults(), model.DefaultKeepResults.Milliseconds())
 	if !j.Work.Run.Served {
 		retentionMS = bundle.Retention.Milliseconds()
 	}
 	return v.now.UnixMilli() > v.TimeAfter(j.FinishedAtMS, retentionMS)
-}
-
-// evictionShown is how long rc status reports that the controllers deleted the only copy of a job's
-// results to free space.
-const evictionShown = 7 * 24 * time.Hour
-
-// evictionProblems lists the jobs whose results are lost because the controllers deleted the only
-// copy to free space. It returns one problem per user.
-func (v *view) evictionProblems() (out []wire.Problem) {
-	byUser := map[string][]*model.Job{}
-	for _, j := range slices.Backward(v.EvictedSince(v.now.Add(-evictionShown).UnixMilli())) {
-		byUser[j.Submitter] = append(byUser[j.Submitter], j)
-	}
-	for _, user := range slices.Sorted(maps.Keys(byUser)) {
-		var ids []string
-		for _, j := range byUser[user] {
-			ids = append(ids, j.ID())
-		}
-		p := wire.Problem{Code: wire.ProblemEvicted, Since: optionalTime(byUser[user][0].Work.EvictedAtMS), Command: "rc describe " + ids[0]}
-		out = append(out, stated(p, "the controllers deleted the last copy of some of "+user+"'s results",
-			" to free disk space for unfinished jobs: "+areNamed(ids)+" affected"))
-	}
-	return out
 }

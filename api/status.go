@@ -129,7 +129,6 @@ func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, pee
 	out.Problems = append(out.Problems, v.boundProblems()...)
 	out.Problems = append(out.Problems, v.awayProblems()...)
 	out.Problems = append(out.Problems, v.retryWaitProblems()...)
-	out.Problems = append(out.Problems, v.evictionProblems()...)
 	out.Problems = append(out.Problems, v.slotsProblem()...)
 	out.Problems = append(out.Problems, v.serviceProblems()...)
 	racks, placement := survival(peers, hostRacks(v.View))

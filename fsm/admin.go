@@ -2,9 +2,7 @@ package fsm
 
 import (
 	"rcd/fsm/command"
-	"rcd/internal/sorted"
 	"rcd/model"
-	"rcd/scheduler"
 )
 
 // deviceClear returns a device from quarantine, or ends that it is suspect, because an operator has
@@ -38,6 +36,7 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 		t.dropParts()
 	}
 	limit := min(int(b.Limit), maxPruneRows)
+	t.reviewRetained(t.expiredLastCopies(limit))
 	t.pruneJobs(limit - t.pruneTransfers(limit))
 	for range limit {
 		if !t.requestsNearlyFull() || !t.dropOldestRequest() {
@@ -45,28 +44,6 @@ func (t *txn) jobPrune(b *command.JobPrune) outcome {
 		}
 	}
 	return outcome{}
-}
-
-// prunableJob returns the oldest finished job from a key of byEnd on that is not spared, if a limit is exceeded.
-func (v *View) prunableJob(from scheduler.Order) (oldest scheduler.Order, ok bool) {
-	rows, bytes := v.byEnd.len(), v.finishedBytes
-	apart := v.meta.Feature >= levelTransfers
-	if apart {
-		rows, bytes = rows-v.transfers.len(), bytes-v.transferBytes
-	}
-	exceeded := v.exceedsHistory(rows, bytes)
-	sorted.SetTree(v.byEnd.tree).Ascend(from, func(k scheduler.Order) bool {
-		if tooOld := v.UptimeMS()-k.At > v.settings.FinishedAgeMS; !exceeded && !tooOld {
-			return false
-		}
-		j := v.jobs.get(k.Number)
-		if apart && j.IsTransfer() {
-			return true
-		}
-		oldest, ok = k, !isSpared(j) && (exceeded || !v.leadsToResults(j))
-		return !ok
-	})
-	return oldest, ok
 }
 
 // requestsNearlyFull reports whether more than seven eighths of the table are in use. Pruning
@@ -86,6 +63,9 @@ func (t *txn) configSet(b *command.ConfigSet) outcome {
 		if rule == nil || t.meta.Feature < rule.level() {
 			return reject(command.UnknownSetting, "no such setting %q; see: rc settings", short(s.Name))
 		}
+		if rule.name == "keep_results_ms" && !t.isValidRetention(s.Value) {
+			return reject(command.SettingRefused, "keep_results_ms cannot be %d; use at least %d, or 0 once the cluster has feature level %d", s.Value, minuteMS, levelRetained)
+		}
 		if s.Value < rule.min || s.Value > rule.max {
 			return reject(command.SettingRefused, "%s cannot be %[4]d; use a value from %[2]d to %[3]d", s.Name, rule.min, rule.max, s.Value)
 		}
@@ -104,6 +84,11 @@ func (t *txn) configSet(b *command.ConfigSet) outcome {
 	return outcome{}
 }
 
+// isValidRetention reports whether ms is large enough for keep_results_ms, or restores its default.
+func (v *View) isValidRetention(ms int64) bool {
+	return ms >= minuteMS || (ms == 0 && v.AllowsUnlimitedRetention())
+}
+
 func (t *txn) setSettings(next model.Settings) {
 	was := t.settings
 	t.settings = next
@@ -114,6 +99,9 @@ func (t *txn) setSettings(next model.Settings) {
 	}
 	if was.AgingMS != next.AgingMS {
 		t.rekeyQueue()
+	}
+	if was.KeepResultsMS != next.KeepResultsMS {
+		t.reviewAllRetained()
 	}
 	if next.IdleAfterMS == 0 {
 		t.forgetIdle()

@@ -37,8 +37,8 @@ func (l *log) wantBilled(wantMS int64) {
 func TestAClockThatIsWrongForOneBootDeletesAndBillsNothing(t *testing.T) {
 	for _, aheadMS := range []int64{nineHoursMS, oneYearMS, 5 * oneYearMS, -nineHoursMS, -5 * oneYearMS} {
 		l := workHosts(t, "a")
-		before := l.storedModel("1")
-		l.ok(resultsReleaseOf(before))
+		l.ok(&command.ConfigSet{Settings: []command.Setting{{Name: "keep_results_ms", Value: 30 * dayMS}}})
+		before := l.lastCopy("1")
 		job := l.run(l.queued(synced()))
 		startMS := l.m.View().NowMS()
 		waiting := l.queued(pinned(l.job(job.Number).Devices[0]))

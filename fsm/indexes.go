@@ -29,9 +29,10 @@ func (k namedKey) Less(l namedKey) bool {
 type jobKeys struct {
 	name                                         namedKey
 	queue, state, end, start, hold, session      scheduler.Order
-	returned, transfer                           scheduler.Order
+	returned, transfer, bare, files              scheduler.Order
 	selector, submitter, copies, userEnd, bundle namedKey
 	devices, pinned                              []string
+	retained                                     bool // see countsAsRetained
 }
 
 // keysOf returns the keys of a job; nil has none.
@@ -71,9 +72,17 @@ func keysOf(j *model.Job) (k jobKeys) {
 	if j.IsTransfer() {
 		k.transfer = k.end
 	}
-	if j.State.Terminal() && !isSpared(j) {
+	if isPrunable(j) {
 		k.userEnd = namedKey{j.Submitter, k.end}
+		switch {
+		case j.IsTransfer():
+		case j.Kind == model.KindJob && j.HasDirectory():
+			k.files = k.end
+		default:
+			k.bare = k.end
+		}
 	}
+	k.retained = countsAsRetained(j)
 	if j.InQueue() {
 		k.queue = scheduler.OrderOf(j)
 		if k.pinned = j.PinnedDevices(); k.pinned == nil {
@@ -99,6 +108,8 @@ func (v *View) indexJob(old, now *model.Job) {
 	v.byState.move(was.state, is.state)
 	v.byEnd.move(was.end, is.end)
 	v.transfers.move(was.transfer, is.transfer)
+	v.endedBare.move(was.bare, is.bare)
+	v.endedFiles.move(was.files, is.files)
 	v.byUserEnd.move(was.userEnd, is.userEnd)
 	v.returned.move(was.returned, is.returned)
 	v.byStart.move(was.start, is.start)
@@ -132,7 +143,7 @@ func (v *View) indexJob(old, now *model.Job) {
 		v.countBytes(old, -1)
 		v.countBytes(now, 1)
 	}
-	if resized || was.queue != is.queue || was.submitter != is.submitter {
+	if resized || was.queue != is.queue || was.submitter != is.submitter || was.retained != is.retained {
 		v.held.countJob(old, -1)
 		v.held.countJob(now, 1)
 	}

@@ -73,6 +73,7 @@ func (t *txn) featureRaise(b *command.FeatureRaise) outcome {
 	t.beginQueueKeys(before)
 	t.sched = newScheduler(t.View) // the next pass considers everything
 	t.beginPermanent()
+	t.reviewAllRetained()
 	t.noteGuests()
 	t.noteAllCards()
 	t.emit(command.Event{Kind: command.EventFeature, Reason: strconv.FormatUint(uint64(b.Level), 10)})

@@ -246,6 +246,9 @@ func (v *View) PruneNeeded() bool {
 	if _, ok := v.prunableJob(firstOrder); ok || v.prunableTransfer() != 0 || v.uploadStale() {
 		return true
 	}
+	if len(v.expiredLastCopies(1)) > 0 {
+		return true
+	}
 	oldest, ok := v.requestAge.tree.Min()
 	return ok && v.requestsNearlyFull() && v.UptimeMS()-oldest.uptime >= v.settings.RequestMinAgeMS
 }

@@ -42,6 +42,9 @@ func (t *txn) agentRegister(b *command.AgentRegister) outcome {
 	row.MachineID, row.BootID, row.Instance = b.MachineID, b.BootID, b.Instance
 	row.ManualClear, row.ProofDetail = b.RequireManualClear, clip(b.Proof.Detail)
 	t.agents.put(*t.markInContact(&row))
+	if old != nil && old.WrittenOff {
+		t.reviewRetainedOn(b.Host)
+	}
 	if fresh && old != nil && shuttingDown(old) {
 		t.putDrain(*t.agents.get(b.Host))
 		t.emit(command.Event{Kind: command.EventHostUndrained, Host: b.Host})

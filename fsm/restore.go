@@ -176,6 +176,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 	}
 	t.sched = newScheduler(t.View)
 	t.beginQueueKeys(backup.meta.Feature)
+	t.reviewAllRetained()
 	t.replaceLost(0, "a backup of cluster "+b.Lost+" was restored")
 }
 

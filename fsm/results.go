@@ -378,7 +378,7 @@ func (t *txn) restoreWork(row *model.Job) {
 		return
 	}
 	w := *row.Work
-	w.Read = false
+	w.Read, w.Retained = false, false
 	row.Work = &w
 	if obstacle := t.uploadObstacle(w.Run.Host); obstacle != 0 && (row.WantsUpload() || row.WantsRest()) {
 		setUnsaved(&w, obstacle)

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"fmt"
+	"math"
 	"slices"
 
 	"rcd/fsm/command"
@@ -9,19 +9,38 @@ import (
 	"rcd/scheduler"
 )
 
-// While a host also has a finished job's results, each controller may evict its copy independently.
-// If the controllers have the last copy, they must not delete it until a results.evict entry has
-// removed it from the job rows.
+// While a host or the owner also has a finished job's results, each controller may evict its copy
+// independently. Controllers never evict a last copy. From levelRetained on, putJob sets
+// model.Work.Retained for a job with a last copy, which exempts the copy from expiry and the row
+// from pruning.
+
+// levelRetained is the feature level from which a last copy stays until it is fetched or purged, and
+// a job with a directory leaves the history only at its size limits.
+const levelRetained = 11
+
+// maxRetainedBytes limits the memory of one user's rows with model.Work.Retained, which the limits
+// of the history do not cover. It allows about 10,000 typical jobs.
+const maxRetainedBytes = 16 << 20
 
 // legacyRetentionMS is how long controllers without command.LevelServed keep results.
 const legacyRetentionMS = 7 * dayMS
 
-// KeepResultsMS returns how long the controllers keep results after the end of their job.
+// KeepResultsMS returns how long the controllers keep results after the end of their job. See
+// KeepsLastCopies for the exception.
 func (v *View) KeepResultsMS() int64 {
 	if v.meta.Feature < command.LevelServed {
 		return legacyRetentionMS
 	}
 	return v.settings.KeepResults()
+}
+
+// AllowsUnlimitedRetention reports whether keep_results_ms can be 0 at the cluster's feature level.
+func (v *View) AllowsUnlimitedRetention() bool { return v.meta.Feature >= levelRetained }
+
+// KeepsLastCopies reports whether last copies are exempt from expiry. They are, unless an operator
+// has set keep_results_ms.
+func (v *View) KeepsLastCopies() bool {
+	return v.AllowsUnlimitedRetention() && v.settings.KeepResultsMS == 0
 }
 
 // keptSinceMS returns the cluster time at which retention of a finished job's results begins.
@@ -38,9 +57,9 @@ func (v *View) retentionCutoffMS(nowMS int64) int64 { return v.TimeBefore(nowMS,
 // storedKeys are a job's keys in the indexes of stored results. A zero key means that the job is
 // not in that index.
 type storedKeys struct {
-	needed           [3]namedKey // one for each of model.Work.Bundles
-	retained, gaveUp scheduler.Order
-	worth            namedKey
+	needed         [3]namedKey // one for each of model.Work.Bundles
+	kept, retained scheduler.Order
+	host, worth    namedKey
 }
 
 func storedKeysOf(j *model.Job) (k storedKeys) {
@@ -48,18 +67,20 @@ func storedKeysOf(j *model.Job) (k storedKeys) {
 		return k
 	}
 	bundles := j.Work.Bundles()
-	if j.State.Terminal() && !isSpared(j) {
+	if isPrunable(j) {
 		k.worth = namedKey{j.Submitter, scheduler.Order{At: worthOf(j) + j.EndUptimeMS, Number: j.Number}}
-	} else {
+	}
+	if !j.State.Terminal() || isSpared(j) {
 		for i, b := range bundles {
 			k.needed[i] = namedKey{j.OwnerKey() + "/" + b.ID, scheduler.Order{Number: j.Number}}
 		}
 	}
 	if j.State.Terminal() && len(bundles) > 0 {
-		k.retained = scheduler.Order{At: keptSinceMS(j), Number: j.Number}
+		k.kept = scheduler.Order{At: keptSinceMS(j), Number: j.Number}
+		k.host = namedKey{j.Work.Run.Host, k.kept}
 	}
-	if j.Work != nil && j.Work.EvictedAtMS != 0 {
-		k.gaveUp = scheduler.Order{At: j.Work.EvictedAtMS, Number: j.Number}
+	if isRetained(j) {
+		k.retained = k.kept
 	}
 	return k
 }
@@ -76,8 +97,9 @@ func (v *View) indexStored(old, now *model.Job) {
 			v.results.move(namedKey{}, key)
 		}
 	}
-	v.keptResults.move(was.retained, is.retained)
-	v.gaveUp.move(was.gaveUp, is.gaveUp)
+	v.keptResults.move(was.kept, is.kept)
+	v.keptByHost.move(was.host, is.host)
+	v.retained.move(was.retained, is.retained)
 	v.byWorth.move(was.worth, is.worth)
 }
 
@@ -90,40 +112,147 @@ func (v *View) jobsSince(x *index[scheduler.Order], atMS int64) (rows []*model.J
 	return rows
 }
 
-// EvictedSince returns the jobs that lost a last copy to eviction since atMS, oldest first. The
-// caller owns the slice.
-func (v *View) EvictedSince(atMS int64) []*model.Job { return v.jobsSince(&v.gaveUp, atMS) }
-
 // KeptBundle describes a bundle that contains a finished job's unexpired results.
 type KeptBundle struct {
 	Owner   string // see model.OwnerKey
 	ID      string
 	Job     *model.Job
 	SinceMS int64 // the given time minus the uptime that counts for View.KeepResultsMS
-	// Last is set if no host is known to have these files. It is never set below
+	// Last is set if neither a host nor the owner is known to have these files. It is never set below
 	// command.LevelServed.
 	Last bool
-	// Outdated is set if the bundle comes from rc save and the job has newer results.
-	Outdated bool
 }
 
 // KeptResults returns finished jobs' bundles that are unexpired at nowMS, oldest first. A shared
 // bundle appears once per job, and may also be in NeededBundles. The caller owns the slice.
 func (v *View) KeptResults(nowMS int64) (all []KeptBundle) {
-	for _, j := range v.jobsSince(&v.keptResults, v.retentionCutoffMS(nowMS)) {
-		w, owner := j.Work, j.OwnerKey()
-		onHost := v.hostHasResults(w)
-		for _, b := range w.Bundles() {
-			final := w.Current() && hasBundle(w.Stored, b.ID)
-			onlySaved := hasBundle(w.Saved, b.ID) && !final
-			all = append(all, KeptBundle{
-				Owner: owner, ID: b.ID, Job: j, SinceMS: nowMS - v.uptimeBetween(keptSinceMS(j), nowMS),
-				Last:     v.meta.Feature >= command.LevelServed && (onlySaved || !onHost),
-				Outdated: onlySaved && (onHost || w.Current()),
-			})
+	cutoffMS := v.retentionCutoffMS(nowMS)
+	var rows []*model.Job
+	if v.KeepsLastCopies() {
+		rows = v.retainedBefore(cutoffMS, math.MaxInt)
+	}
+	for _, j := range append(rows, v.jobsSince(&v.keptResults, cutoffMS)...) {
+		owner, sinceMS := j.OwnerKey(), nowMS-v.uptimeBetween(keptSinceMS(j), nowMS)
+		for _, b := range j.Work.Bundles() {
+			if last := v.IsLastCopy(j, b.ID); last || keptSinceMS(j) >= cutoffMS {
+				all = append(all, KeptBundle{Owner: owner, ID: b.ID, Job: j, SinceMS: sinceMS, Last: last})
+			}
 		}
 	}
 	return all
+}
+
+// retainedBefore returns up to limit retained jobs whose keptSinceMS is before cutoffMS, oldest
+// first.
+func (v *View) retainedBefore(cutoffMS int64, limit int) (rows []*model.Job) {
+	for k := range v.retained.tree.Scan {
+		if k.At >= cutoffMS || len(rows) >= limit {
+			break
+		}
+		rows = append(rows, v.jobs.get(k.Number))
+	}
+	return rows
+}
+
+// LastCopies returns a submitter's finished jobs of which the controllers have a last copy, oldest
+// first. The caller owns the slice.
+func (v *View) LastCopies(submitter string) []*model.Job {
+	return slices.DeleteFunc(v.jobsSince(&v.retained, math.MinInt64), func(j *model.Job) bool {
+		return j.Submitter != submitter
+	})
+}
+
+// LastCopyBytes returns the size of the files in a finished job's last copies.
+func (v *View) LastCopyBytes(j *model.Job) (bytes int64) {
+	for _, b := range j.Work.Bundles() {
+		if v.IsLastCopy(j, b.ID) {
+			bytes += b.Bytes
+		}
+	}
+	return bytes
+}
+
+// HasTooManyLastCopies reports whether the controllers must store no more results for a submitter,
+// because each last copy keeps a row in the history.
+func (v *View) HasTooManyLastCopies(submitter string) bool {
+	return v.held.of(submitter)[heldRetainedBytes] >= maxRetainedBytes
+}
+
+// IsLastCopy reports whether one of a finished job's bundles may be the only copy of its files.
+func (v *View) IsLastCopy(j *model.Job, id string) bool {
+	w := j.Work
+	onHost := v.hostHasResults(w)
+	final := w.Current() && hasBundle(w.Stored, id)
+	// The job may have changed its files after rc save, so the host's copy does not count.
+	saved := hasBundle(w.Saved, id) && !final
+	switch {
+	case v.meta.Feature < command.LevelServed:
+		return false
+	case v.meta.Feature < levelRetained:
+		return saved || !onHost
+	case isFetched(w, id):
+		return false
+	case saved || hasBundle(w.SavedRest(), id):
+		superseded := j.State == model.JobSucceeded && (onHost || w.Current())
+		return !superseded
+	}
+	return !onHost
+}
+
+func (v *View) hasLastCopy(j *model.Job) bool {
+	return slices.ContainsFunc(j.Work.Bundles(), func(b *model.Bundle) bool { return v.IsLastCopy(j, b.ID) })
+}
+
+// isFetched reports whether the owner has downloaded all files of a bundle.
+func isFetched(w *model.Work, id string) bool {
+	return slices.ContainsFunc([]*model.Version{w.Stored, w.Rest, w.Saved}, func(version *model.Version) bool {
+		return hasBundle(version, id) && version.Fetched
+	})
+}
+
+func isRetained(j *model.Job) bool { return j.Work != nil && j.Work.Retained }
+
+// retains returns the value that model.Work.Retained must have. Results that have expired as a
+// second copy may be gone, so they do not become a last copy later.
+func (v *View) retains(j *model.Job) bool {
+	if v.meta.Feature < levelRetained || !j.State.Terminal() || !v.hasLastCopy(j) {
+		return false
+	}
+	exempt := isRetained(j) && v.KeepsLastCopies()
+	return exempt || keptSinceMS(j) >= v.retentionCutoffMS(v.NowMS())
+}
+
+// setRetained updates model.Work.Retained in a row that is about to be stored.
+func (t *txn) setRetained(row *model.Job) {
+	if retained := t.retains(row); retained != isRetained(row) {
+		w := *row.Work
+		w.Retained = retained
+		row.Work = &w
+	}
+}
+
+// reviewRetained updates model.Work.Retained after a change outside the given rows.
+func (t *txn) reviewRetained(rows []*model.Job) {
+	for _, j := range rows {
+		if t.retains(j) != isRetained(j) {
+			t.putJob(*j)
+		}
+	}
+}
+
+// reviewRetainedOn must be called when a host is written off, and when it returns.
+func (t *txn) reviewRetainedOn(host string) { t.reviewRetained(t.jobsNamed(&t.keptByHost, host)) }
+
+// reviewAllRetained must be called when the feature level or keep_results_ms changes.
+func (t *txn) reviewAllRetained() { t.reviewRetained(t.jobsSince(&t.keptResults, math.MinInt64)) }
+
+// expiredLastCopies returns up to limit retained jobs that are older than an operator's
+// keep_results_ms.
+func (v *View) expiredLastCopies(limit int) []*model.Job {
+	if v.KeepsLastCopies() {
+		return nil
+	}
+	return v.retainedBefore(v.retentionCutoffMS(v.NowMS()), limit)
 }
 
 // hostHasResults reports whether the last attempt's host is expected to still have the results.
@@ -182,176 +311,10 @@ func (t *txn) markLastCopiesOf(host string) {
 	if t.meta.Feature < command.LevelServed {
 		return
 	}
-	for _, j := range t.jobsSince(&t.keptResults, t.retentionCutoffMS(t.NowMS())) {
-		if j.Work.Run.Host == host {
+	cutoffMS := t.retentionCutoffMS(t.NowMS())
+	for _, j := range t.jobsNamed(&t.keptByHost, host) {
+		if keptSinceMS(j) >= cutoffMS || isRetained(j) {
 			t.markLastCopy(j)
 		}
 	}
-}
-
-// isEvictableRest reports whether a bundle is needed only for files outside --results that rc save
-// stored for jobs still running on reachable hosts. Such a bundle was stored because disk space was
-// free, and must not block later uploads.
-func (v *View) isEvictableRest(owner, id string) bool {
-	if v.meta.Feature < command.LevelSavedRest {
-		return false
-	}
-	return !slices.ContainsFunc(v.jobsNamed(&v.results, owner+"/"+id), func(j *model.Job) bool {
-		if j.State != model.JobRunning || !hasBundle(j.Work.SavedRest(), id) {
-			return true
-		}
-		a := v.agents.get(j.Host)
-		return a == nil || a.Silent || hasBundle(j.Work.Stored, id) || hasBundle(j.Work.Saved, id)
-	})
-}
-
-// dropEvictableRest removes a bundle from the job rows that need it, if isEvictableRest allows
-// that.
-func (t *txn) dropEvictableRest(owner, id string) {
-	if !t.isEvictableRest(owner, id) {
-		return
-	}
-	for _, j := range t.jobsNamed(&t.View.results, owner+"/"+id) {
-		w := *j.Work
-		w.Rest, w.RestSaveFailed = nil, model.UnsavedNoRoom
-		w.StoredProgressMS = 0 // so a retry waits for the host again
-		t.emitResults(t.putWork(j, w), "the controllers have deleted its saved files outside of --results to make room; its host still has them")
-	}
-}
-
-// resultsEvict removes an owner's evicted bundles from the job rows: last copies, and bundles for
-// which isEvictableRest is true. It skips bundles that a job has started to need since the entry
-// was proposed.
-func (t *txn) resultsEvict(b *command.ResultsEvict) outcome {
-	for _, id := range b.Evicted {
-		t.dropEvictableRest(b.Owner, id)
-	}
-	ids := slices.DeleteFunc(slices.Sorted(slices.Values(b.Evicted)), func(id string) bool {
-		return len(t.jobsNamed(&t.View.results, b.Owner+"/"+id)) > 0
-	})
-	var evicted []*model.Job
-	for _, retained := range t.KeptResults(t.NowMS()) {
-		if _, named := slices.BinarySearch(ids, retained.ID); named && retained.Last && retained.Owner == b.Owner {
-			evicted = append(evicted, retained.Job)
-		}
-	}
-	evicted = slices.Compact(evicted)
-	for _, j := range evicted {
-		w := withoutBundles(*j.Work, ids)
-		w.EvictedAtMS = t.NowMS()
-		t.emitResults(t.putWork(j, w), EvictionText(&w))
-	}
-	if n := len(evicted); n > 0 {
-		t.notifyEviction(t.mustJob(evicted[n-1].Number), n-1)
-	}
-	return outcome{}
-}
-
-// withoutBundles returns w without the versions stored in the given bundles. ids must be sorted.
-func withoutBundles(w model.Work, ids []string) model.Work {
-	cause := model.UnsavedHostLost // the host may still return with the files
-	if w.LastCopy {
-		cause = model.UnsavedEvicted
-	}
-	if hasBundle(w.Stored, ids...) {
-		if w.Current() {
-			w.Unsaved = cause
-		}
-		w.Stored = nil
-	}
-	if hasBundle(w.Rest, ids...) {
-		if w.RestCurrent() {
-			w.RestUnsaved = cause
-		}
-		w.Rest = nil
-	}
-	if hasBundle(w.Saved, ids...) {
-		w.Saved = nil
-	}
-	return w
-}
-
-// EvictionText describes which files were evicted, for a job with model.Work.EvictedAtMS set.
-func EvictionText(w *model.Work) string {
-	what := "its last rc save"
-	switch {
-	case w.Stored == nil && w.Unsaved.Final():
-		what = "its results"
-	case w.Rest == nil && w.RestUnsaved.Final():
-		what = "its files outside of --results"
-	}
-	return "the controllers have deleted the last copy of " + what + " to make room for unfinished jobs"
-}
-
-// notifyEviction queues one webhook for all of an owner's evicted results, even if the jobs do not
-// set Notify. others counts the affected jobs besides j.
-func (t *txn) notifyEviction(j *model.Job, others int) {
-	if !t.meta.Webhooks {
-		return
-	}
-	if !t.admitsWebhook(j, MaxNotices, model.WebhookKind.Notice) {
-		t.dropWebhook()
-		return
-	}
-	reason := EvictionText(j.Work)
-	if others > 0 {
-		reason += fmt.Sprintf("; rc status lists %d more", others)
-	}
-	t.addWebhook(model.Webhook{Kind: model.WebhookResultsEvicted, Job: j.Number, Reason: reason})
-}
-
-// Results can be found only through their job's row, so pruning deletes rows with results last. The
-// byWorth index adds one of these values to an uptime in milliseconds, which is far smaller, and so
-// sorts by worth and then by age.
-const (
-	worthHistory int64 = iota << 56
-	worthOnHost        // it may have results on its host; a reader of an array also needs the members without any
-	worthStored
-)
-
-func worthOf(j *model.Job) int64 {
-	switch {
-	case j.Kind != model.KindJob || !j.HasDirectory() || j.NoResults:
-		return worthHistory
-	case len(j.Work.Bundles()) == 0:
-		return worthOnHost
-	}
-	return worthStored
-}
-
-// leadsToResults reports whether a finished job may have results that have not expired.
-func (v *View) leadsToResults(j *model.Job) bool {
-	return v.meta.Feature >= command.LevelServed && worthOf(j) != worthHistory && keptSinceMS(j) >= v.retentionCutoffMS(v.NowMS())
-}
-
-// insteadOfResults returns the job to prune in place of one that may have unexpired results. It
-// picks the user with the largest history, then the least valuable job in the older half of that
-// history, so recently finished jobs are retained.
-func (v *View) insteadOfResults(number uint64, r resource, largest []holder) uint64 {
-	j := v.jobs.get(number)
-	if !v.leadsToResults(j) {
-		return number
-	}
-	user := j.Submitter
-	for _, h := range largest {
-		if v.held.of(h.user)[r] > v.held.of(user)[r] {
-			user = h.user
-		}
-	}
-	first, end := v.byUserEnd.rank(namedKey{user, firstOrder}), v.byUserEnd.rank(namedKey{user, lastOrder})
-	if first == end { // all of the user's jobs are exempt from pruning
-		return number
-	}
-	oldest, _ := v.byUserEnd.tree.GetAt(first)
-	if !v.leadsToResults(v.jobs.get(oldest.Number)) {
-		return oldest.Number
-	}
-	middle, _ := v.byUserEnd.tree.GetAt((first + end - 1) / 2)
-	for _, worth := range []int64{worthHistory, worthOnHost} {
-		k, _ := v.byWorth.tree.GetAt(v.byWorth.rank(namedKey{user, scheduler.Order{At: worth}}))
-		if k.name == user && !middle.Order.Less(scheduler.Order{At: k.At - worth, Number: k.Number}) {
-			return k.Number
-		}
-	}
-	return oldest.Number
 }

@@ -452,6 +452,8 @@ func (c *checker) work(j *model.Job) {
 		c.found("job %d runs, and its results are those of lease %d", j.Number, w.Run.Lease)
 	case (j.WantsUpload() || j.WantsRest()) && c.v.agents.get(w.Run.Host) == nil:
 		c.found("job %d waits for an upload of host %s, which does not exist", j.Number, w.Run.Host)
+	case w.Retained && (!j.State.Terminal() || !c.v.hasLastCopy(j)):
+		c.found("job %d (%s) is retained without a last copy", j.Number, j.State)
 	case w.Answered > w.Requested:
 		c.found("job %d has more answers than requests to save", j.Number)
 	}

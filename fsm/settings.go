@@ -35,7 +35,7 @@ var settingRules = []setting{
 	{"fair_turns", 0, 1, nil, func(s *model.Settings) *bool { return &s.FairTurns },
 		"With 1, users take turns in the queue. With 0, jobs are ordered only by waiting time and priority."},
 	{"finished_age_ms", minuteMS, 3650 * dayMS, func(s *model.Settings) *int64 { return &s.FinishedAgeMS }, nil,
-		"How long finished jobs stay in the job history. A job with its own directory stays for at least `keep_results_ms`."},
+		"How long finished jobs without a job directory stay in the job history."},
 	{"flap_limit", 0, 1000, func(s *model.Settings) *int64 { return &s.FlapLimit }, nil,
 		"How many times a failed GPU can return to service automatically within `flap_window_ms`. Further recoveries require `rc clear`."},
 	{"flap_window_ms", minuteMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.FlapWindowMS }, nil,
@@ -44,8 +44,8 @@ var settingRules = []setting{
 		"Grace period for hosts to reconnect after a leader change. During this period, no job or GPU lease ends because its host is unreachable."},
 	{"idle_after_ms", 0, 30 * dayMS, func(s *model.Settings) *int64 { return &s.IdleAfterMS }, nil,
 		"How long a job or hold (an interactive reservation) can leave its GPUs idle before rc stops it for a job that needs them. Use at least 10 s, or 0 for no limit."},
-	{"keep_results_ms", minuteMS, 3650 * dayMS, func(s *model.Settings) *int64 { return &s.KeepResultsMS }, nil,
-		"How long the controllers keep a finished job's result files, if they have disk space. Changes also apply to existing results."},
+	{"keep_results_ms", 0, 3650 * dayMS, func(s *model.Settings) *int64 { return &s.KeepResultsMS }, nil,
+		"Age at which the controllers delete results, even the only copy. Use at least 1 min. With 0, only other copies expire, after 30 days."},
 	{"lease_unnamed_ms", 10 * secondMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.LeaseUnnamedMS }, nil,
 		"How long a started job can be missing from its host's reports before its GPU lease expires."},
 	{"lease_unstarted_ms", 10 * secondMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.LeaseUnstartedMS }, nil,
@@ -175,7 +175,6 @@ func (r *setting) get(s *model.Settings) int64 {
 	filled.MaxBundleBytes, filled.MaxBundleShareBytes = s.BundleLimits()
 	filled.PreemptAfterMS, filled.MaxKeepMS = s.PreemptAfter(), s.MaxKeep()
 	filled.MaxPriority = int64(s.PriorityLimit())
-	filled.KeepResultsMS = s.KeepResults()
 	return *r.field(&filled)
 }
 

@@ -25,6 +25,8 @@ const (
 	heldSelectors                        // different selectors and lists of devices in the queue
 	heldFinished                         // jobs
 	heldFinishedBytes                    // by jobBytes
+	heldRetained                         // finished jobs for which countsAsRetained is true; not in heldFinished
+	heldRetainedBytes                    // by jobBytes
 	heldRequests                         // request IDs of submits
 	resources
 )
@@ -83,6 +85,8 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 	switch {
 	case j == nil || j.State.Active():
 		return
+	case countsAsRetained(j):
+		by[heldRetained], by[heldRetainedBytes] = 1, jobBytes(j)
 	case j.State.Terminal():
 		by[heldFinished], by[heldFinishedBytes] = 1, jobBytes(j)
 	default:
@@ -111,6 +115,9 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 	}
 	h.add(j.Submitter, by, sign)
 }
+
+// countsAsRetained reports whether only its last copy exempts a job from pruning.
+func countsAsRetained(j *model.Job) bool { return isRetained(j) && !isSpared(j) }
 
 // countKey adds sign to a counter, and reports whether that has created or deleted it.
 func countKey[K string | uint64](counters sorted.Map[K, int64], key K, sign int64) bool {

@@ -126,6 +126,9 @@ func (t *txn) setInContact(host string) bool {
 	}
 	row := *a
 	t.agents.put(*t.markInContact(&row))
+	if a.WrittenOff {
+		t.reviewRetainedOn(host)
+	}
 	for _, d := range t.DevicesOn(host) {
 		row := *d
 		if updateState(t, &row); row.State != d.State {
@@ -250,6 +253,7 @@ func (t *txn) writeOff(host string) {
 	t.agents.put(row)
 	t.endWithFiles(host, hostGone(detail))
 	t.abandonUploads(host, model.UnsavedHostLost)
+	t.reviewRetainedOn(host)
 	for _, d := range t.DevicesOn(host) {
 		if idleSlot := d.IsSlot() && d.Lease == 0; d.State != model.DeviceUnhealthy && !idleSlot {
 			row := *d

@@ -84,6 +84,7 @@ func (t *txn) putJob(row model.Job) *model.Job {
 		row.Gates, row.Claim, row.Preempts = 0, nil, nil
 		endWait(&row)
 	}
+	t.setRetained(&row)
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
 	t.noteTurn(old, now)

@@ -53,11 +53,14 @@ type View struct {
 	receipts    index[namedKey]        // jobs with a Work.Receipt, by host, then by its serial
 	spared      index[namedKey]        // finished jobs that must not be pruned, by submitter
 	keptResults index[scheduler.Order] // finished jobs with stored results, by keptSinceMS
-	gaveUp      index[scheduler.Order] // jobs by Work.EvictedAtMS
+	keptByHost  index[namedKey]        // the same, by the host of their run
+	retained    index[scheduler.Order] // those of keptResults with Work.Retained
 	byWorth     index[namedKey]        // like byUserEnd, but first by worthOf
 	byState     index[scheduler.Order] // jobs by state, then by number
 	byEnd       index[scheduler.Order] // terminal jobs by the uptime of their end
 	transfers   index[scheduler.Order] // those of byEnd that are transfers
+	endedBare   index[scheduler.Order] // the other prunable jobs of byEnd, if they have no directory
+	endedFiles  index[scheduler.Order] // and if they have one
 	byStart     index[scheduler.Order] // queued jobs by their deadline to start
 	byHold      index[scheduler.Order] // jobs by the hold that they run or ran inside
 	copies      index[namedKey]        // active copies by host
@@ -70,7 +73,7 @@ type View struct {
 	byName      index[namedKey] // jobs that have a name
 	away        index[namedKey] // jobs that wait for the files of a silent host
 	earlierDirs index[namedKey] // jobs by the hosts that have directories of their earlier attempts
-	byUserEnd   index[namedKey] // terminal jobs that are not spared, by submitter, then like byEnd
+	byUserEnd   index[namedKey] // prunable jobs by submitter, then like byEnd
 	lines       index[lineKey]  // queued jobs by submitter, only with fair_turns
 	held        holdings
 	tallies     tallies
@@ -221,7 +224,7 @@ func (v *View) indexes() []keys {
 		&v.byUserEnd, &v.bundles, &v.byName, &v.held, &v.lines, &v.tallies, &v.gated, &v.gatedPins, &v.claims, &v.dependents, &v.returned,
 		&v.readers, &v.directories, &v.bound, &v.results, &v.spared, &v.refused, &v.repeats,
 		&v.away, &v.earlierDirs, &v.receipts,
-		&v.keptResults, &v.gaveUp, &v.byWorth, &v.transfers,
+		&v.keptResults, &v.keptByHost, &v.retained, &v.byWorth, &v.transfers, &v.endedBare, &v.endedFiles,
 	}
 }
 

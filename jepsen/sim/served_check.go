@@ -298,12 +298,18 @@ func (s *step) recordEviction(evict *command.ResultsEvict) {
 			s.evictedRest(j)
 			continue
 		}
+		if s.old.FeatureLevel() >= levelRetained {
+			continue // evictedLast fails if it was a last copy
+		}
 		b.givenUp = len(s.commands) > 1 || s.readerOf(j.Number) == 0
 		b.of.unservable, b.of.abandoned, s.historyOf(j.Number).lostBundle = true, true, true
 	}
 }
 
-// evictedLast checks that the owner is told when the controllers delete a last copy.
+// levelRetained is the feature level from which the controllers never give up a last copy.
+const levelRetained = 11
+
+// evictedLast checks that the controllers delete a last copy only below levelRetained, and tell its owner.
 func (x *checker) evictedLast(b *bundle) {
 	j := x.last.Job(b.of.Job)
 	retired := b.of.served && x.last.Agent(b.of.host.name) == nil
@@ -313,6 +319,6 @@ func (x *checker) evictedLast(b *bundle) {
 	}
 	x.w.count("last copy evicted")
 	if !b.givenUp || j.Work.EvictedAtMS == 0 {
-		x.w.fail("the controllers delete the last copy of job %d, and its owner is not told", j.Number)
+		x.w.fail("the controllers delete the last copy of job %d without a valid eviction", j.Number)
 	}
 }

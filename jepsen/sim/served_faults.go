@@ -122,7 +122,7 @@ func (w *World) crowdHosts() {
 }
 
 // evictLastCopy requests eviction of a random finished job's bundle, preferring last copies. The
-// lease table must not evict a bundle that is still needed.
+// lease table must not evict a bundle that is still needed, or any from levelRetained on.
 func (w *World) evictLastCopy() {
 	v := w.checker.last
 	if retained := v.KeptResults(v.NowMS()); len(retained) > 0 && w.clients.hasServed() {

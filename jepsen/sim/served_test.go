@@ -26,6 +26,16 @@ var expectedServed = []string{
 	"stoppable job without retries lost", "time set back", "job tries a full host again",
 }
 
+func TestLastCopiesStayAtTheLatestLevel(t *testing.T) {
+	sum := sweepSeeds(t, *firstFlag, *servedFlag/3, Options{served: true, latest: true}, func(seed uint64, err error) bool {
+		t.Errorf("seed %d: %v", seed, err)
+		return *failFast
+	})
+	if sum["results released"] == 0 {
+		t.Error("too little coverage: no results became a last copy")
+	}
+}
+
 func TestLawsHoldWithServedResults(t *testing.T) {
 	o, first, seeds := Options{served: true}, *firstFlag, *servedFlag
 	if *seedFlag != 0 {

@@ -190,6 +190,9 @@ func (s *step) prunedJob(was *model.Job) {
 	if !ended || len(all[command.JobPrune](s)) == 0 {
 		s.fail("law 2: job %d (%s) was deleted", was.Number, was.State)
 	}
+	if was.Work != nil && was.Work.Retained && s.old.KeepsLastCopies() && len(s.commands) == 1 {
+		s.fail("job %d was pruned with its last copy", was.Number)
+	}
 	s.pruned[was.Number] = true
 }
 

@@ -10,12 +10,13 @@
 // own, possibly stale, copy of that state: it needs a read that the leader has confirmed. The Raft
 // log never records which controller stores a bundle.
 //
-// Results that no longer exist on a host (last copies) are protected in the same way. To evict
-// them, the leader first proposes results.evict, the only command that this package proposes. Other
-// results of finished jobs are fetched only into free space, so a repair never undoes an eviction.
+// Results that neither a host nor their owner has (last copies) are protected in the same way, and
+// are never evicted. Other results of finished jobs are fetched only into free space, so a repair
+// never undoes an eviction.
 //
 // Start with upload.go and forward.go for the leader's side. local.go is each controller's side,
 // and peer.go is the protocol between them. fetch.go downloads objects from other controllers,
 // repair.go decides when to do so, and census.go counts replicas. last_copy.go manages the results
-// of finished jobs. cache.go and cache_wait.go let a submission reuse results that a host uploads.
+// of finished jobs. evict.go proposes results.evict for saved files that a running job can spare.
+// cache.go and cache_wait.go let a submission reuse results that a host uploads.
 package bundling

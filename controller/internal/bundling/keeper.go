@@ -207,19 +207,18 @@ func (k *Keeper) keepResults() time.Duration {
 
 // protected returns the bundles that must not be evicted.
 func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
-	keys, last, err := k.readProtected(ctx)
-	for _, key := range last {
+	keys, optional, err := k.readProtected(ctx)
+	for _, key := range optional {
 		keys[key] = true
 	}
 	return keys, err
 }
 
-// readProtected returns the bundles that must not simply be deleted. keys is true for bundles that
-// jobs use or that a recent upload has reserved. last lists the bundles that can be deleted only
-// after a results.evict command, in eviction order: first those marked need.optional, then results
-// that no host has. readProtected reads the up-to-date cluster state, because the local copy on a
-// restarted or lagging controller lacks jobs.
-func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
+// readProtected returns the bundles that must not simply be deleted. keys is true for last copies,
+// and for bundles that jobs use or that a recent upload has reserved. optional lists the bundles
+// that can be deleted after a results.evict command. readProtected reads the up-to-date cluster
+// state, because the local copy on a restarted or lagging controller lacks jobs.
+func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, optional []store.Key, err error) {
 	keys = map[store.Key]bool{}
 	// Read the temporary protections (k.leases) before the cluster state. If one of them ends
 	// because a job now refers to the bundle, the later read is certain to include that job.
@@ -234,7 +233,6 @@ func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, la
 	if err != nil {
 		return nil, nil, err
 	}
-	var optional []store.Key
 	for _, n := range needsOf(table) {
 		if n.optional {
 			optional = append(optional, n.key)
@@ -243,12 +241,11 @@ func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, la
 		}
 	}
 	for _, n := range k.retainedOf(table, nil) {
-		if n.value > secondCopy {
-			last = append(last, n.key)
+		if n.value == lastCopy {
+			keys[n.key] = true
 		}
 	}
-	optional = slices.DeleteFunc(optional, func(key store.Key) bool { return slices.Contains(last, key) })
-	return keys, append(optional, last...), nil
+	return keys, slices.DeleteFunc(optional, func(key store.Key) bool { return keys[key] }), nil
 }
 
 // renew protects a bundle from eviction for another leaseTime. after is the cluster's highest job

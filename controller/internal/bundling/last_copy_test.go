@@ -15,7 +15,10 @@ import (
 )
 
 func (t table) KeptResults(nowMS int64) []fsm.KeptBundle {
-	return slices.DeleteFunc(slices.Clone(t.retained), func(b fsm.KeptBundle) bool { return nowMS-b.SinceMS > t.settings.KeepResults() })
+	return slices.DeleteFunc(slices.Clone(t.retained), func(b fsm.KeptBundle) bool {
+		exempt := b.Last && t.settings.KeepResultsMS == 0
+		return !exempt && nowMS-b.SinceMS > t.settings.KeepResults()
+	})
 }
 
 func (n *node) Propose(_ context.Context, body any) error {
@@ -35,8 +38,7 @@ func (n *node) Propose(_ context.Context, body any) error {
 	return nil
 }
 
-// finish adds a finished job with stored results. retained says whether no host has the results
-// (Last), and whether newer results supersede them (Outdated).
+// finish adds a finished job with stored results. retained says whether they are a last copy.
 func (c *cluster) finish(user, letters string, retained fsm.KeptBundle) tree {
 	c.t.Helper()
 	b := resultsOf(user, letters)
@@ -74,15 +76,16 @@ func (c *cluster) share(units int64) {
 	c.change(func() { c.table.settings.MaxBundleShareBytes = units * unit })
 }
 
-func TestLastCopiesAreEvictedLastAndOnlyForUnfinishedJobs(t *testing.T) {
+func TestOnlySecondCopiesAreEvictedForAnUnfinishedJob(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.share(20) // room for four result bundles
 		c.finish("bob", "ab", fsm.KeptBundle{Last: true})
 		oldest := c.finish("ann", "ab", fsm.KeptBundle{Last: true})
 		c.finish("ann", "cd", fsm.KeptBundle{Last: true})
-		c.finish("ann", "ef", fsm.KeptBundle{Last: true, Outdated: true})
+		c.finish("ann", "ef", fsm.KeptBundle{Last: true})
 		second := c.finish("ann", "gh", fsm.KeptBundle{})
 		c.beginNeeded(resultsOf("ann", "ij"), nil, 1, 2, 3, 4, 5)
+		c.must(c.upload(resultsOf("ann", "ij")))
 		c.wantError(c.upload(resultsOf("ann", "kl")), api.ErrBundleShare)
 		c.beginNeeded(resultsOf("ann", "klmnopqr"), api.ErrBundleShare, 1, 2, 3, 4, 5)
 		c.on(oldest, "c1", "c2", "c3")
@@ -90,8 +93,9 @@ func TestLastCopiesAreEvictedLastAndOnlyForUnfinishedJobs(t *testing.T) {
 		time.Sleep(2 * tick)
 		c.wantError(c.leader().CheckBundle(t.Context(), second.owner, second.id), api.ErrBundleMissing)
 
-		c.beginNeeded(resultsOf("ann", "kl"), nil, 1, 2, 3, 5)
-		c.beginNeeded(resultsOf("ann", "mn"), nil, 1, 3, 5)
+		c.beginNeeded(resultsOf("ann", "kl"), api.ErrBundleShare, 1, 2, 3, 4, 5)
+		c.on(oldest, "c1", "c2", "c3")
+		c.beginNeeded(treeOf("ann", "stuvwxyz"), nil, 1, 2, 3, 4, 5) // the other half is for submissions
 	})
 }
 
@@ -111,7 +115,7 @@ func TestAnOptionalBundleEvictsNothingAndLeavesRoom(t *testing.T) {
 	})
 }
 
-func TestOptionalSavedFilesAreEvictedBeforeALastCopy(t *testing.T) {
+func TestOptionalSavedFilesAreEvictedButNoLastCopy(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.share(20) // room for four result bundles
 		last := c.finish("ann", "ab", fsm.KeptBundle{Last: true})
@@ -138,29 +142,28 @@ func TestOptionalSavedFilesAreEvictedBeforeALastCopy(t *testing.T) {
 	})
 }
 
-func TestLoweringAShareEvictsOnlyEnoughForTheNewBundle(t *testing.T) {
+func TestLoweringAShareEvictsNoLastCopy(t *testing.T) {
 	inCluster(t, func(_ *testing.T, c *cluster) {
-		for _, letters := range []string{"ab", "cd", "ef"} {
-			c.finish("ann", letters, fsm.KeptBundle{Last: true})
-		}
+		first := c.finish("ann", "ab", fsm.KeptBundle{Last: true})
+		c.finish("ann", "cd", fsm.KeptBundle{Last: true})
 		c.share(5)
-		c.beginNeeded(resultsOf("ann", "gh"), nil, 2, 3)
+		c.beginNeeded(resultsOf("ann", "gh"), api.ErrBundleShare, 1, 2)
+		c.on(first, "c1", "c2", "c3")
 	})
 }
 
-func TestLastCopiesSurviveALowerLimitUntilASubmissionNeedsSpaceOrTheyExpire(t *testing.T) {
+func TestLastCopiesSurviveALowerLimitUntilTheOperatorsAge(t *testing.T) {
 	inCluster(t, func(_ *testing.T, c *cluster) {
 		c.change(func() { c.table.settings.KeepResultsMS = (2 * time.Minute).Milliseconds() })
 		first, last := c.finish("ann", "ab", fsm.KeptBundle{Last: true}), c.finish("ann", "cd", fsm.KeptBundle{Last: true})
 		c.limit(4)
 		time.Sleep(2 * sweepEvery)
+		c.beginNeeded(treeOf("bob", "s"), api.ErrBundleNoRoom, 1, 2)
 		c.on(first, "c1", "c2", "c3")
-		c.beginNeeded(treeOf("bob", "s"), nil, 2)
-		c.must(c.upload(treeOf("bob", "s")))
 		c.on(last, "c1", "c2", "c3")
 		time.Sleep(2 * time.Minute)
 		c.on(last)
-		c.on(treeOf("bob", "s"), "c1", "c2", "c3")
+		c.must(c.upload(treeOf("bob", "s")))
 	})
 }
 

@@ -32,7 +32,7 @@ type member interface {
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
 	// purge deletes an owner's bundles, except those in use or listed in keep.
 	purge(ctx context.Context, owner store.Owner, keep []store.Key) error
-	// plan returns the protected results to evict so that a bundle fits; see store.Store.Plan.
+	// plan returns the optional bundles to evict so that a bundle fits; see store.Store.Plan.
 	plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error)
 }
 
@@ -221,9 +221,9 @@ func (l local) plan(ctx context.Context, key store.Key, manifest []byte, o terms
 	if err != nil {
 		return nil, err
 	}
-	needed, last, err := l.k.readProtected(ctx)
+	needed, optional, err := l.k.readProtected(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return s.Plan(key.Owner, manifest, o.share, needed, last)
+	return s.Plan(key.Owner, manifest, o.share, needed, optional)
 }

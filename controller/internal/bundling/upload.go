@@ -151,7 +151,7 @@ func refuse[T any](ctx context.Context, k *Keeper, key store.Key, all []response
 	for _, r := range all {
 		switch {
 		case errors.Is(r.err, store.ErrShare):
-			return fmt.Errorf("%w: the files of your jobs would take %s; wait until some have ended, or ask an administrator for more (max_bundle_share_bytes, bundle_space)",
+			return fmt.Errorf("%w: the files of your jobs would take %s; wait until some have ended, fetch or purge old results (see: rc files --unfetched), or ask an administrator for more (max_bundle_share_bytes, bundle_space)",
 				api.ErrBundleShare, detail(r.err, store.ErrShare))
 		case errors.Is(r.err, store.ErrNoRoom):
 			full = append(full, r.node)

@@ -57,8 +57,7 @@ func (t *tally) count(e *entry, change int) {
 // that is neither needed nor a candidate is evicted too. It does not change the store.
 //
 // Candidates are chosen in order, starting with owners who use over a quarter of the space for
-// results. An owner who already exceeds the share loses only enough to offset the new bundle. Plan
-// returns ErrNoRoom if evicting all candidates would not be enough.
+// results. Plan returns ErrNoRoom if evicting all candidates would not be enough.
 func (s *Store) Plan(owner Owner, manifest []byte, share int64, needed map[Key]bool, candidates []Key) (victims []Key, err error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
@@ -100,10 +99,6 @@ func (s *Store) Plan(owner Owner, manifest []byte, share int64, needed map[Key]b
 	for _, e := range order {
 		t.count(e, 1)
 	}
-	// If the owner already exceeds the share without the new bundle, use that usage as the limit.
-	t.count(wanted, -1)
-	most.own, most.ownResults = max(most.own, t.own), max(most.ownResults, t.ownResults)
-	t.count(wanted, 1)
 	// Remove candidates until everything fits.
 	gone := 0
 	for ; !t.within(most); gone++ {
