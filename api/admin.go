@@ -118,14 +118,18 @@ func (s *server) changeJob(ctx context.Context, c *call, job *model.Job, body an
 }
 
 func (v *view) showSettings(*http.Request, Identity) (any, error) {
-	return wireSettings(v.Settings()), nil
+	return v.wireSettings(), nil
 }
 
-func wireSettings(now model.Settings) wire.Settings {
+func (v *view) wireSettings() wire.Settings {
+	now := v.Settings()
 	out := wire.Settings{Settings: map[string]int64{}, Defaults: map[string]int64{}}
 	for _, name := range fsm.SettingNames() {
 		out.Settings[name], _ = fsm.SettingValue(now, name)
 		out.Defaults[name] = fsm.SettingDefault(name)
+	}
+	if !v.AllowsUnlimitedRetention() {
+		out.Settings["keep_results_ms"], out.Defaults["keep_results_ms"] = now.KeepResults(), model.DefaultKeepResults.Milliseconds()
 	}
 	return out
 }
@@ -147,7 +151,7 @@ func (s *server) setSettings(ctx context.Context, c *call, in map[string]json.Ra
 	if err != nil {
 		return nil, err
 	}
-	return wireSettings(v.Settings()), nil
+	return v.wireSettings(), nil
 }
 
 // settingValue reads an integer or, for a boolean setting, true or false. For an integer setting,

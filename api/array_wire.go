@@ -82,7 +82,7 @@ func (v *view) wireMember(who Identity, j *model.Job) wire.ArrayMember {
 	out := wire.ArrayMember{
 		JobID: j.ID(), Index: j.Index(), Result: memberState(j), State: j.State.String(), ExitCode: optionalCode(j.ExitCode),
 		DeviceID: j.Device(), StartedAt: optionalTime(j.StartedAtMS), FinishedAt: optionalTime(j.FinishedAtMS),
-		Work: v.applyKeep(wireWork(who, []*model.Job{j})),
+		Work: v.applyKeep(wireWork(who, []*model.Job{j}), j),
 	}
 	for _, value := range j.Values() {
 		out.Values = append(out.Values, value.Value)

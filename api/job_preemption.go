@@ -13,7 +13,7 @@ import (
 // other jobs or hosts.
 func (v *view) shownJob(who Identity, j *model.Job) wire.Job {
 	out := wireJob(who, j)
-	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work)
+	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work, j)
 	out.NoContact = v.onUnreachableHost(j)
 	return out
 }

@@ -302,7 +302,7 @@ func (s *server) showJob(v *view, r *http.Request, who Identity) (any, error) {
 		out.Job.HeldFor = serviceOf(failed)
 	}
 	if job.Hosts > 1 {
-		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(who, v.Ranks(job)))
+		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(who, v.Ranks(job)), v.Ranks(job)...)
 	}
 	return out, nil
 }

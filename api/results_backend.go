@@ -60,8 +60,7 @@ type BundleBackend interface {
 	MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) ([]bundle.Sum, error)
 
 	// BeginNeededBundle starts an upload like BeginBundle, for files that an unfinished job needs.
-	// As a last resort, it frees space by deleting results that exist nowhere else, and records
-	// that loss in the cluster state.
+	// If necessary, it deletes saved files outside --results that a running job's host also has.
 	BeginNeededBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
 
 	// CheckBundle returns nil if a quorum of controllers has the bundle's files on disk. It also

@@ -182,6 +182,9 @@ func sumIn(r *http.Request, name string, into *bundle.Sum) (err error) {
 }
 
 func beginBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (any, error) {
+	if step.claim.refusal != nil {
+		return nil, step.claim.refusal
+	}
 	step.id = bundle.SumOf(step.body)
 	begin := bundles.BeginBundle
 	if step.claim.needed {

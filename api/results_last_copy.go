@@ -1,10 +1,15 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
+	"rcd/internal/textfmt"
 	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
@@ -68,4 +73,21 @@ func checkVersions(ctx context.Context, bundles BundleBackend, job *model.Job, v
 		}
 	}
 	return nil
+}
+
+// lastCopiesAdvice tells the owner of j which last copies take the most space on the controllers. It
+// returns "" if the owner has none.
+func (v *view) lastCopiesAdvice(j *model.Job) string {
+	owner := j.OwnerKey()
+	jobs := slices.DeleteFunc(v.LastCopies(j.Submitter), func(other *model.Job) bool { return other.OwnerKey() != owner })
+	if len(jobs) == 0 {
+		return ""
+	}
+	slices.SortStableFunc(jobs, func(a, b *model.Job) int { return cmp.Compare(v.LastCopyBytes(b), v.LastCopyBytes(a)) })
+	var largest []string
+	for _, other := range jobs[:min(len(jobs), maxNamed)] {
+		largest = append(largest, fmt.Sprintf("%s (%s)", other.ID(), textfmt.Size(v.LastCopyBytes(other))))
+	}
+	return fmt.Sprintf("the controllers keep the only copy of the results of %s; download what you need, then delete them: rc files %s --purge; to list all, run: rc files --unfetched",
+		strings.Join(largest, ", "), model.JobID(jobs[0].FirstRank()))
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,5 +86,58 @@ func TestStoredResultsShowTheTimeOfTheSetting(t *testing.T) {
 		wantSame(t, retention(), model.DefaultKeepResults)
 		n.ask("PATCH", "/v1/settings", `{"keep_results_ms":3600000}`, 200)
 		wantSame(t, retention(), time.Hour)
+	})
+}
+
+func (c *cluster) retainLastCopies() {
+	c.t.Helper()
+	c.must(&command.MemberPut{ID: "c1", Supports: command.LevelRevokedNames})
+	c.must(&command.FeatureRaise{Level: command.LevelRevokedNames})
+}
+
+// keepLastCopy makes the results of j-1 a last copy, at the feature level that retains it.
+func (n *node) keepLastCopy() {
+	n.cluster.t.Helper()
+	n.cluster.retainLastCopies()
+	n.produce(firstResults)
+	n.wants(200, "POST", "/v1/jobs/j-1/results/release", "rc_box", `{"lease":1}`)
+}
+
+func TestALastCopyShowsAnExpiryOnlyIfAnOperatorSetsOne(t *testing.T) {
+	withResults(t, func(t *testing.T, _ *cluster, n *node) {
+		setting := func() int64 {
+			return decode[wire.Settings](t, n.wants(200, "GET", "/v1/settings", adminToken, "")).Settings["keep_results_ms"]
+		}
+		wantSame(t, setting(), model.DefaultKeepResults.Milliseconds())
+		n.keepLastCopy()
+		wantSame(t, setting(), 0)
+		wantSame(t, n.work("j-1").Stored.Until, nil)
+		n.ask("PATCH", "/v1/settings", `{"keep_results_ms":3600000}`, 200)
+		stored := n.work("j-1").Stored
+		wantSame(t, stored.Until.Sub(stored.At), time.Hour)
+	})
+}
+
+func TestARefusedSaveNamesTheLastCopies(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		n.keepLastCopy()
+		id := n.submit(submitResults).ID
+		job, _ := model.ParseJobID(id)
+		token, path := c.startWithToken(job), "/v1/jobs/"+id+"/save"
+		n.wants(200, "POST", path, token, "")
+		n.report(job, 1, `"unsaved":"share_used"`)
+		if message := n.refuses(wire.CodeSaveFailed, "GET", path+"?request=1", token, ""); !strings.Contains(message, "rc files j-1 --purge") {
+			t.Errorf("%q does not say what to delete", message)
+		}
+	})
+}
+
+func TestUnfetchedResultsAreOnlyOnTheirHostOnceTheStoredCopyExpires(t *testing.T) {
+	withResults(t, func(_ *testing.T, c *cluster, n *node) {
+		c.retainLastCopies()
+		n.produce(firstResults)
+		n.shows("/v1/hosts/box/results", "[]")
+		c.advance(2 * model.DefaultKeepResults)
+		n.shows("/v1/hosts/box/results", `"j-1"`)
 	})
 }

@@ -97,7 +97,7 @@ func (s *server) awaitSave(w http.ResponseWriter, r *http.Request, who Identity)
 		if !runs {
 			return errJobToken
 		}
-		if out.Stored, err = saved(caller.For, out.Request); err != nil {
+		if out.Stored, err = v.saved(caller.For, out.Request); err != nil {
 			return err
 		}
 		if out.Stored != nil || ctx.Err() != nil {
@@ -110,13 +110,13 @@ func (s *server) awaitSave(w http.ResponseWriter, r *http.Request, who Identity)
 // saved returns the results that one run of rc save stored. request is the number that the POST
 // returned for that run. It returns nil while the save is in progress, and an error if the save
 // failed.
-func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error) {
+func (v *view) saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error) {
 	switch w := j.WorkState(); {
 	case request > w.Requested:
 		err = badRequest("job %s has no request %d to save its results; use the number in the response to the POST", j.ID(), request)
 	case request > w.Answered:
 	case w.SaveFailed != 0:
-		err = refuse(wire.CodeSaveFailed, "the results of job %s are not saved, because %s; %s", j.ID(), w.SaveFailed.Text(), saveAdvice(w.SaveFailed))
+		err = refuse(wire.CodeSaveFailed, "the results of job %s are not saved, because %s; %s", j.ID(), w.SaveFailed.Text(), v.saveAdvice(j, w.SaveFailed))
 	case j.WantsSavedRest():
 	default:
 		if stored = wireStored([]*model.Job{j}); stored != nil {
@@ -142,12 +142,19 @@ func addRestOfSave(stored *wire.StoredResults, w *model.Work) {
 	}
 }
 
-func saveAdvice(cause model.Unsaved) string {
+func (v *view) saveAdvice(j *model.Job, cause model.Unsaved) string {
+	if cause == model.UnsavedShareUsed || cause == model.UnsavedNoRoom {
+		if advice := v.lastCopiesAdvice(j); advice != "" {
+			return advice
+		}
+	}
 	switch cause {
 	case model.UnsavedChanged:
 		return "save when the job writes only logs, or exclude that file with --results"
 	case model.UnsavedTooLarge, model.UnsavedShareUsed:
 		return "delete old files, or narrow the results with --results"
+	case model.UnsavedNoRoom:
+		return "ask an administrator to raise bundle_space, or to delete old results: rc files --unfetched --all-users"
 	case model.UnsavedUnreadable:
 		return "change its permissions, or delete it"
 	}
@@ -309,13 +316,16 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 
 // roomClaim specifies which stored files the controllers may delete to make room for an upload.
 type roomClaim struct {
-	needed bool // an unfinished job needs the upload, so even results that exist nowhere else may go
+	needed bool // an unfinished job needs the upload, so optional saved files of running jobs may go
 	// If bestEffort is set, only results that a newer version has replaced may be deleted. The
 	// field leave is then the number of bytes of the owner's storage allowance that must remain
 	// free.
 	bestEffort bool
 	leave      int64
+	refusal    error // if set, the upload must not begin
 }
+
+var errTooManyLastCopies = fmt.Errorf("%w: the controllers have the only copy of too many results; fetch or purge some, see: rc files --unfetched", ErrBundleShare)
 
 // claimOf decides which stored files may be deleted to make room for an authorized upload.
 func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
@@ -328,6 +338,9 @@ func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 		return roomClaim{}
 	}
 	j, q := v.Job(number), queryOf(r)
+	if j != nil && v.HasTooManyLastCopies(j.Submitter) {
+		return roomClaim{refusal: errTooManyLastCopies}
+	}
 	isRest := model.Part(q.int("part", 0, int64(model.PartRest), 0)) == model.PartRest
 	if !isRest || q.int("request", 0, math.MaxUint32, 0) == 0 {
 		return roomClaim{needed: needsUpload(j)}

@@ -180,17 +180,31 @@ func notesOf(w *model.Work, owner bool) (notes []wire.WorkNote) {
 	return notes
 }
 
-// applyKeep adjusts the expiration times in w to the cluster's keep_results_ms setting. wireWork
-// computes them from the default retention period.
-func (v *view) applyKeep(w *wire.Work) *wire.Work {
+// applyKeep adjusts the expiration times in w, which describes ranks, to the cluster's
+// keep_results_ms setting. wireWork computes them from the default retention period.
+func (v *view) applyKeep(w *wire.Work, ranks ...*model.Job) *wire.Work {
 	if w == nil {
 		return nil
 	}
-	for _, version := range []*wire.StoredResults{w.Stored, w.Rest, w.Saved} {
-		if version != nil && version.Until != nil {
+	for version, of := range map[*wire.StoredResults]versionOf{w.Stored: storedVersion, w.Rest: restVersion, w.Saved: savedVersion} {
+		switch {
+		case version == nil || version.Until == nil:
+		case slices.ContainsFunc(ranks, func(j *model.Job) bool { return v.neverExpires(j, of) }):
+			version.Until = nil
+		default:
 			since := version.Until.Add(-model.DefaultKeepResults)
 			*version.Until = wireTime(v.TimeAfter(since.UnixMilli(), v.KeepResultsMS()))
 		}
 	}
 	return w
+}
+
+// neverExpires reports whether a version of a job's results stays until it is fetched or purged.
+func (v *view) neverExpires(j *model.Job, of versionOf) bool {
+	w := j.WorkState()
+	version, _ := of(&w)
+	if version == nil || version.Bundle == nil {
+		return false
+	}
+	return w.Retained && v.KeepsLastCopies() && v.IsLastCopy(j, version.Bundle.ID)
 }

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"errors"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -10,20 +9,20 @@ import (
 	"rcd/wire"
 )
 
-func TestLastCopiesMoveToANewControllerAndGoOnlyForAnUnfinishedJob(t *testing.T) {
+func TestLastCopiesMoveToANewControllerAndStayUntilTheyAreFetched(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	c.UntilRC("settings", "max_bundle_share_bytes", "5000000") // for two models
-	train := func(device, then string) string {
-		c.MustRC("run", "-n", "-d", device, "--results", "model", "--", "sh", "-c", "head -c 1000000 /dev/urandom > model; "+then)
+	train := func(device string) string {
+		c.MustRC("run", "-n", "-d", device, "--results", "model", "--", "sh", "-c", "head -c 1000000 /dev/urandom > model")
 		return c.lastJob().ID
 	}
 	far := c.AddHost("far", 1)
-	first, second := train("far:gpu0", ""), train("far:gpu0", "")
+	first, second := train("far:gpu0"), train("far:gpu0")
 	c.waitWork(second, "stored", allStored)
 	far.End(syscall.SIGTERM)
 	c.UntilRC("retire", "--host", "far", "--yes")
-	c.waitWork(train("box:gpu0", ""), "only on the host", func(w *wire.Work) bool { return w.Unsaved != "" })
+	c.waitWork(train("box:gpu0"), "only on the host", func(w *wire.Work) bool { return w.Unsaved != "" })
 
 	old := c.Nodes[0]
 	c.Add()
@@ -34,12 +33,18 @@ func TestLastCopiesMoveToANewControllerAndGoOnlyForAnUnfinishedJob(t *testing.T)
 		return nil
 	})
 	c.Remove(old)
-	c.UntilRC("cp", first+":model", filepath.Join(t.TempDir(), "model"))
+	c.waitWork(first, "no expiry", func(w *wire.Work) bool { return w.Stored.Until == nil })
 
-	train("box:gpu0", bin.RC+" save")
-	c.waitPrinted("deleted the last copy of its results", "describe", first)
-	c.statusHas(first+" is affected", true)
-	c.wantRefusal("needed their room", "files", first)
-	c.wantRefusal("needed their room", "cp", first+":model", t.TempDir())
-	c.MustRC("cp", second+":model", t.TempDir())
+	save := func() string {
+		return c.MustRC("run", "-n", "-d", "box:gpu0", "--results", "model", "--", "sh", "-c",
+			"head -c 1000000 /dev/urandom > model; "+bin.RC+" save 2>&1 && echo accepted; true")
+	}
+	if text := save(); !strings.Contains(text, first+" (") || !strings.Contains(text, second+" (") {
+		t.Fatalf("the refused save does not name both last copies: %s", text)
+	}
+	c.UntilRC("cp", second+":model", t.TempDir())
+	if text := save(); !strings.Contains(text, "accepted") {
+		t.Fatalf("the fetched copy did not make room: %s", text)
+	}
+	c.MustRC("cp", first+":model", t.TempDir())
 }

@@ -63,10 +63,11 @@ var (
 )
 
 // makePrivate applies what an upgrade from 0.10.0 or older changes on purpose. It enables
-// private_output, and removes the setup scripts that an administrator saw. Login keeps them, because
-// it has the owner's view.
+// private_output, shows the default of keep_results_ms as 0, and removes the setup scripts that an
+// administrator saw. Login keeps them, because it has the owner's view.
 func (s *shown) makePrivate() {
 	s.API["/v1/settings"] = strings.ReplaceAll(s.API["/v1/settings"], `"private_output":0`, `"private_output":1`)
+	s.API["/v1/settings"] = strings.ReplaceAll(s.API["/v1/settings"], `"keep_results_ms":2592000000`, `"keep_results_ms":0`)
 	for path, response := range s.API {
 		s.API[path] = setupField.ReplaceAllString(response, `"setup":"(private)"`)
 	}

@@ -73,7 +73,7 @@ func settingText(name string, value int64) string {
 // deletedBy names what is deleted at once when a setting falls.
 var deletedBy = map[string]string{
 	"finished_age_ms":    "older finished jobs and their logs",
-	"keep_results_ms":    "older stored results",
+	"keep_results_ms":    "older stored results, even the only copy,",
 	"max_finished":       "the oldest finished jobs over the limit and their logs",
 	"max_finished_bytes": "the oldest finished jobs over the limit and their logs",
 }
@@ -81,9 +81,21 @@ var deletedBy = map[string]string{
 // CanDelete reports whether a lower value of a setting deletes something at once.
 func CanDelete(name string) bool { return deletedBy[name] != "" }
 
+// Falls reports whether a change lowers a setting for which CanDelete is true.
+func Falls(name string, before, after int64) bool {
+	if name == "keep_results_ms" { // 0 means no limit
+		return after != 0 && (before == 0 || after < before)
+	}
+	return after < before
+}
+
 // DeletionWarning describes the fall of a setting for which CanDelete is true. text is the new value as typed.
 func DeletionWarning(name, text string, before, after int64) string {
-	warning := fmt.Sprintf("%s decreases from %s to %s. This deletes %s immediately", name, settingText(name, before), settingText(name, after), deletedBy[name])
+	from := settingText(name, before)
+	if before == 0 {
+		from = "no limit"
+	}
+	warning := fmt.Sprintf("%s decreases from %s to %s. This deletes %s immediately", name, from, settingText(name, after), deletedBy[name])
 	if strings.HasSuffix(name, milliseconds) && strings.HasSuffix(text, "m") {
 		warning += `. "m" means minutes; for months, use days, such as 180d`
 	}

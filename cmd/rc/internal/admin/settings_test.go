@@ -12,3 +12,22 @@ func TestOnlySettingsInBytesAcceptSizes(t *testing.T) {
 		}
 	}
 }
+
+func TestAFirstRetentionPeriodCountsAsLower(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		before, after int64
+		want          bool
+	}{
+		{"keep_results_ms", 0, 60_000, true},
+		{"keep_results_ms", 120_000, 60_000, true},
+		{"keep_results_ms", 60_000, 120_000, false},
+		{"keep_results_ms", 60_000, 0, false},
+		{"max_finished", 5, 0, true},
+		{"max_finished", 0, 5, false},
+	} {
+		if got := Falls(c.name, c.before, c.after); got != c.want {
+			t.Errorf("%s from %d to %d: %t, want %t", c.name, c.before, c.after, got, c.want)
+		}
+	}
+}
