@@ -244,7 +244,7 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 // reasons returns one WaitReason for each nonempty category of hosts.
 func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 	if len(b.paused) > 0 {
-		reasons = append(reasons, pausedReason(j, b.paused))
+		reasons = append(reasons, WaitReason{Code: WaitUserPaused, Message: pausedText(j, b.paused)})
 	}
 	if b.awaitsFileServer {
 		const summary = "it waits for a file server or a volume sync, and will try again automatically"

@@ -60,13 +60,13 @@ func (v *View) resumesUser(old, now *model.Device) bool {
 	return slices.ContainsFunc(v.pausedUsers(old), func(user string) bool { return !slices.Contains(still, user) })
 }
 
-// pausedReason explains why the given hosts do not take a job.
-func pausedReason(j *model.Job, hosts []hostCause) WaitReason {
+// pausedText explains why the given hosts do not take a job. Jobs store it as their reason.
+func pausedText(j *model.Job, hosts []hostCause) string {
 	disks := "the disk of " + hosts[0].host
 	if len(hosts) > 1 {
 		disks = "the disks of " + hosts[0].host + " and " + textfmt.Count(len(hosts)-1, "more host")
 	}
-	return WaitReason{Code: WaitUserPaused, Message: shown(j.Submitter) + "'s unfetched results fill " + disks + "; " + unfetchedAdvice}
+	return short(j.Submitter) + "'s unfetched results fill " + disks + "; " + unfetchedAdvice
 }
 
 // whyNoWaitIsPaused returns why a no-wait job has not started, if the host of a free matching device
@@ -85,5 +85,5 @@ func (t *txn) whyNoWaitIsPaused(j *model.Job) string {
 	if hosts == nil {
 		return ""
 	}
-	return pausedReason(j, hosts).Message
+	return pausedText(j, hosts)
 }

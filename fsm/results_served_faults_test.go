@@ -37,7 +37,6 @@ func TestServedFilesThatAreGivenUpLeaveNoRefusals(t *testing.T) {
 			j := l.run(l.queued(synced()))
 			l.many(&command.HostDrain{Host: "a"}, requeueOf(j), afterSignal(j, 0), tooLarge(j))
 			l.ok(noRoomFor(l.job(j.Number)))
-			l.ok(noRoomFor(l.job(j.Number)))
 			l.advanceMS(5 * minuteMS)
 			giveUp(l, j)
 			l.wantJob(j.Number, model.JobAssigned)

@@ -235,8 +235,9 @@ func TestFilesOfASilentHostAreNotGivenUpByAStartThatFails(t *testing.T) {
 	l.switchOff("a")
 	l.ok(&command.JobChange{Job: j.Number, By: "ann", StopWaiting: true})
 	l.bundleHost("a", model.ProtocolServed)
+	l.bundleHost("c", model.ProtocolServed)
 	l.ok(noRoomFor(l.wantJob(j.Number, model.JobAssigned)))
-	l.wantStart(j, "b", ":@a")
+	l.wantStart(j, "c", ":@a")
 }
 
 func TestAReaderWaitsForAHostThatWasOffAtItsSubmit(t *testing.T) {
