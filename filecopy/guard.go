@@ -24,7 +24,7 @@ type Guard interface {
 	Kept(path string)
 }
 
-// Arrival describes an incoming file or link whose name already exists at the destination.
+// Arrival describes an incoming file or link.
 type Arrival struct {
 	Name     string    // base name
 	Size     int64     // files only
@@ -87,7 +87,11 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 	} else if r.looksCurrent(i, e, there) && permissions(there)|addedMode == e.Mode {
 		return false
 	}
-	return r.guard.Protects(Arrival{Name: path.Base(source), Path: source, Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged})
+	return r.guard.Protects(arrivalOf(source, e))
+}
+
+func arrivalOf(source string, e *entry) Arrival {
+	return Arrival{Name: path.Base(source), Path: source, Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged}
 }
 
 // skipProtected leaves a protected local file untouched. If only the modification time is known to differ,
@@ -100,6 +104,7 @@ func (r *receiver) skipProtected(ctx context.Context, i int, e *entry, dir *os.R
 	}
 	if e.Size == 0 || r.looksCurrent(i, e, there) {
 		r.settle(e.Size, 0)
+		r.deliver(i, *e)
 		return nil
 	}
 	f, err := dir.Open(name)
@@ -118,7 +123,7 @@ func (r *receiver) skipProtected(ctx context.Context, i int, e *entry, dir *os.R
 // discard finishes the checksum comparison of a protected file and deletes any received data. The
 // sender transmits data only if the files differ.
 func (r *receiver) discard(in *incoming, dir *os.Root) error {
-	if in.begin.From == 0 || in.begin.From < in.begin.Size {
+	if !in.isEqual() {
 		r.reportProtected(in.entry)
 	}
 	if in.part == nil {
@@ -126,6 +131,9 @@ func (r *receiver) discard(in *incoming, dir *os.Root) error {
 	}
 	return dir.Remove(in.part.name)
 }
+
+// isEqual reports whether the sender has found a compared file equal to its own.
+func (in *incoming) isEqual() bool { return in.begin.From > 0 && in.begin.From == in.begin.Size }
 
 func (r *receiver) reportProtected(e *entry) {
 	r.leaveOut(e)

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
+	"path/filepath"
 	"time"
 )
 
@@ -24,6 +26,7 @@ func (r *receiver) receive(ctx context.Context) error {
 		case kindListed:
 			var l listed
 			err = decode(body, &l)
+			r.results = l.Results
 			r.mu.Lock()
 			r.listed, r.now.Step = true, StepCopying
 			r.unread += l.Unread
@@ -163,6 +166,11 @@ func (r *receiver) end(body []byte) error {
 		if err := r.commit(in, e.Sum); err != nil {
 			return err
 		}
+		if !in.compareOnly || in.isEqual() {
+			arrived := *in.entry
+			arrived.Size, arrived.Modified = in.begin.Size, in.begin.Modified
+			r.deliver(e.Index, arrived)
+		}
 		r.mu.Lock()
 		r.growth += in.at - in.entry.Size
 		r.mu.Unlock()
@@ -211,6 +219,18 @@ func (r *receiver) sourceName(index int, e *entry) string {
 		return r.sources[0]
 	}
 	return r.name
+}
+
+// deliver reports that the destination has entry i of the list, in the version e.
+func (r *receiver) deliver(i int, e entry) {
+	if r.delivered == nil {
+		return
+	}
+	local, source := filepath.Join(r.target.path, filepath.FromSlash(string(e.Path))), string(e.Path)
+	if i == 0 {
+		local, source = r.target.path, path.Base(r.sourceName(i, &e))
+	}
+	r.delivered(local, arrivalOf(source, &e))
 }
 
 // leaveOut records that an entry of the list does not arrive.

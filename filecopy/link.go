@@ -87,7 +87,8 @@ type link struct {
 	// alive, if set, is called by receive when the other side reports that it is busy.
 	alive func()
 
-	keepOpen bool // the peer has sent the keepOpen payload; see OpenResults
+	keepOpen    bool // the peer has sent the keepOpen payload; see OpenResults
+	withResults bool // the peer has sent the withResults payload; see Options.Results
 
 	mayPack  atomic.Bool // the other side accepts kindPacked
 	speed    compress.Link
@@ -216,6 +217,8 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 			l.mayPack.Store(true)
 		case k == kindAlive && string(body) == keepOpen:
 			l.keepOpen = true
+		case k == kindAlive && string(body) == withResults:
+			l.withResults = true
 		case k == kindAlive:
 			if l.alive != nil {
 				l.alive()

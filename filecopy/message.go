@@ -138,6 +138,8 @@ type entry struct {
 type listed struct {
 	Unread int `cbor:"1,keyasint,omitempty"` // files and directories that the sender cannot read
 	Wanted int `cbor:"2,keyasint,omitempty"` // maxWanted of the sender
+	// Results is for Options.Results. The host sets it only if the client has sent withResults.
+	Results []byte `cbor:"3,keyasint,omitempty"`
 }
 
 // want requests the file with this index in the list, from an offset on.

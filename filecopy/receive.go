@@ -49,6 +49,8 @@ type receiver struct {
 	verifies    bool         // Options.Verify
 	summarize   func(string) // for a Pull: like note, but not limited by maxNotes
 
+	delivered func(string, Arrival) // Options.Delivered
+
 	done    done      // the result
 	refused sync.Once // see optional
 
@@ -78,6 +80,7 @@ type receiver struct {
 	current *incoming
 	out     dirs
 	held    []byte // the data of current, if it is small
+	results []byte // listed.Results
 }
 
 // incoming is a requested file.
@@ -345,6 +348,9 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 			r.missing("skipped " + string(e.Path) + ": the destination does not permit links; rc cp -L copies what they point to")
 			return nil
 		}
+		if err == nil {
+			r.deliver(i, *e)
+		}
 		return err
 	}
 	return r.compareFile(ctx, i, e, dir, name, there)
@@ -396,6 +402,7 @@ func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Roo
 	mode := fs.FileMode(e.Mode)
 	if there != nil && r.looksCurrent(i, e, there) {
 		r.settle(e.Size, 0)
+		r.deliver(i, *e)
 		if there.Mode().Perm() != mode {
 			return r.optional(dir.Chmod(name, mode))
 		}

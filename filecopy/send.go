@@ -20,6 +20,8 @@ type sender struct {
 	cached bool // the entries need checksums
 	report func(Progress)
 
+	addsResults bool // see Options.Results
+
 	wants   chan want // closed when the receiver is done or has failed
 	done    done      // set before the end of receive, like err
 	err     error
@@ -112,7 +114,11 @@ func (s *sender) sendList(ctx context.Context) error {
 			first, size = i+1, 0
 		}
 	}
-	return s.link.sendValue(kindListed, listed{Unread: s.source.unread, Wanted: maxWanted})
+	all := listed{Unread: s.source.unread, Wanted: maxWanted}
+	if s.addsResults {
+		all.Results = shortResults(ctx)
+	}
+	return s.link.sendValue(kindListed, all)
 }
 
 func (s *sender) working(ctx context.Context) error {
