@@ -93,7 +93,7 @@ func (v *cpCmd) Run(a *app) error {
 	for i := range copies {
 		copies[i].Submitter = submitter
 	}
-	copier := cp.Copier{Cluster: a.cluster(c)}
+	copier := cp.Copier{Cluster: a.cluster(c), Downloads: &cp.Downloads{}}
 	run := copier.Copy
 	if v.Saved {
 		run = copier.CopySaved
@@ -111,6 +111,7 @@ func (v *cpCmd) Run(a *app) error {
 	id, result, err := cp.RunCopies(a.ctx, run, copies)
 	took := time.Since(begun)
 	show.close()
+	copier.SendReceipts(a.ctx)
 	// Also after an error, because the command that continues the copy finds the directory.
 	if own != "" && worktree.MarkFetched(own) == nil && !v.Quiet && a.outcome == nil {
 		a.logf("--sync excludes %s, unless you rename it", own)

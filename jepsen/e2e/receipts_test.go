@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"rcd/model"
 )
 
 // waitFetched waits until the directories that a host has marked as fetched are those of ids.
@@ -51,6 +53,7 @@ func TestEveryCompleteDownloadCountsAsAFetch(t *testing.T) {
 		{download: "rc cp ID:out ../ID", end: "echo c >rest"},
 		{download: "rc cp ID:out ../ID", end: "echo c >rest", flags: "--results out", complete: true},
 		{download: "rc cp ID:. ../ID", end: "mkdir __pycache__; touch __pycache__/a", complete: true},
+		{download: "rc cp ID:model.pt ../ID.pt", end: "mv out/a model.pt; rm -r out", complete: true},
 		{download: "rc fetch ID", end: "false", complete: true},
 		{download: "rc fetch ID out/a; rc fetch ID out/b out/link", complete: true},
 	} {
@@ -60,12 +63,26 @@ func TestEveryCompleteDownloadCountsAsAFetch(t *testing.T) {
 			fetched = append(fetched, id)
 		}
 	}
+	// The second job's files overwrite those of the first.
+	earlier, later := run("", ""), run("", "")
+	u.must("rc cp " + earlier + ":out " + later + ":out ../both")
+	fetched = append(fetched, later)
+	number, _ := model.ParseJobID(later)
+	if want := model.JobID(number + 3); run("", "") != want {
+		t.Errorf("the job after two copies is not %s, so a copy has started a second transfer job", want)
+	}
 	first := "j" + run("--each n=1,2", "touch out/{n}")[1:]
 	u.must("rc fetch a" + first[1:] + " out/a out/b out/link out/1")
 	c.waitFetched(c.Agent, append(fetched, first)...)
 }
 
 func TestAHostLearnsOfADownloadThatItMissed(t *testing.T) {
+	t.Parallel()
+	t.Run("fetch", func(t *testing.T) { testMissedDownload(t, "rc fetch ID") })
+	t.Run("cp", func(t *testing.T) { testMissedDownload(t, "rc cp ID:out ../copy") })
+}
+
+func testMissedDownload(t *testing.T, download string) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	far := c.AddHost("far", 1)
@@ -74,7 +91,7 @@ func TestAHostLearnsOfADownloadThatItMissed(t *testing.T) {
 	u.must("rc wait " + id)
 	c.waitStored(true, id)
 	far.End(syscall.SIGTERM)
-	u.must("rc fetch " + id)
+	u.must(strings.ReplaceAll(download, "ID", id))
 	c.waitFetched(c.Agent, id)
 	far.Start(t)
 	c.waitFetched(far, id)

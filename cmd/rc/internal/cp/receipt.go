@@ -2,13 +2,10 @@ package cp
 
 import (
 	"context"
-	"io/fs"
-	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
-	"time"
+	"sync"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -18,8 +15,51 @@ import (
 	"rcd/wire"
 )
 
-// A copy counts as a fetch if it includes all of a finished job's results. A copy cannot tell results
-// from submitted files, so this file lists the results afterward and looks for them on disk.
+// A copy counts as a fetch if it includes all of a finished job's results. This file compares the
+// files that a copy has delivered with the list of the results, which a host sends along with them.
+
+// Downloads tracks what one command has written to this machine, because a later source can
+// overwrite the files of an earlier one. The zero value is ready for concurrent use.
+type Downloads struct {
+	mu      sync.Mutex               // guards the fields below
+	byLocal map[string]deliveredFile // the last file that was delivered to each local path
+	copies  []finishedCopy
+}
+
+// deliveredFile identifies one version of a job's file or link.
+type deliveredFile struct {
+	job            string
+	path           string // see filecopy.Arrival.Path
+	isLink         bool
+	size, modified int64 // 0 for a link
+}
+
+// finishedCopy is a successful copy from a finished job.
+type finishedCopy struct {
+	results      *files.List
+	submitter    string
+	sources      []string // clean paths or patterns, relative to the job's directory
+	followsLinks bool
+}
+
+// recorder returns the filecopy.Options.Delivered for a copy from a job. d may be nil.
+func (d *Downloads) recorder(job string) func(string, filecopy.Arrival) {
+	if d == nil {
+		return nil
+	}
+	return func(local string, a filecopy.Arrival) {
+		file := deliveredFile{job: job, path: a.Path, isLink: a.Target != ""}
+		if !file.isLink {
+			file.size, file.modified = a.Size, a.Modified.UnixNano()
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.byLocal == nil {
+			d.byLocal = map[string]deliveredFile{}
+		}
+		d.byLocal[local] = file
+	}
+}
 
 // mayCompleteFetch reports whether a copy writes files of a finished job's directory to this machine.
 func mayCompleteFetch(job *wire.Job, o client.CopyOptions) bool {
@@ -28,99 +68,97 @@ func mayCompleteFetch(job *wire.Job, o client.CopyOptions) bool {
 	return toDisk && inside && client.Terminal(job) && describe.HasDirectory(job) && !readsVolume(job, o)
 }
 
-// sendReceipts tells the cluster about the ranks whose results a successful copy has included. view
-// must predate the copy.
-func (f *fetcher) sendReceipts(ctx context.Context, view *wire.JobView, o client.CopyOptions, result filecopy.Result) {
-	if result.Unread > 0 || result.Kept > 0 { // an outdated local file may resemble the skipped one
+// withListing makes a copy that may complete a fetch ask the rank's host for its list of results.
+func (f *fetcher) withListing(rank *wire.Job, o client.CopyOptions) client.CopyOptions {
+	if o.Verify {
+		o.Results = func(listing []byte) { f.origins.Store(rank.ID, files.Origin{Listing: listing}) }
+	}
+	return o
+}
+
+// listResults prepares the receipts for a successful copy. view must predate the copy.
+func (f *fetcher) listResults(ctx context.Context, view *wire.JobView, o client.CopyOptions, result filecopy.Result) {
+	if f.Downloads == nil || result.Unread > 0 { // a link that was to be followed may be missing
 		return
 	}
-	if isClearlyPartial(view, result) && !f.saved {
-		return
+	origins := map[string]files.Origin{}
+	for _, rank := range stored.Ranks(view) {
+		if from, read := f.origins.Load(rank.ID); read {
+			origins[rank.ID] = from.(files.Origin)
+			if origins[rank.ID].NeedsTransfer() && isClearlyPartial(&view.Job, result) {
+				return
+			}
+		}
 	}
+	results, err := files.OfCopy(ctx, f.owner, view, origins)
+	if err != nil {
+		return // the job stays unfetched
+	}
+	copied := finishedCopy{results: results, submitter: o.Submitter, followsLinks: o.FollowLinks}
 	sources, _ := storedNames(&view.Job, o)
-	copied := copiedFiles{to: result.Path, followsLinks: o.FollowLinks, used: map[string]bool{}}
 	for _, source := range sources {
 		copied.sources = append(copied.sources, path.Clean(source))
 	}
-	q := files.Query{Path: ".", Saved: f.saved, Only: view.Job.Results, Receipts: true}
-	listing := ctx
-	if slices.ContainsFunc(stored.Ranks(view), f.isAway) {
-		var cancel context.CancelFunc
-		listing, cancel = context.WithTimeout(ctx, finalPatience)
-		defer cancel()
-	} else if slices.Contains(copied.sources, ".") {
-		q.Only = nil
-	}
-	if list, err := files.OfJob(listing, f.owner, view, q); err == nil {
-		files.OutboxOf(f.Config).Send(ctx, f.owner, list.Receipts(o.Submitter, copied.claim))
-	}
+	f.Downloads.mu.Lock()
+	defer f.Downloads.mu.Unlock()
+	f.Downloads.copies = append(f.Downloads.copies, copied)
 }
 
-// isClearlyPartial reports whether a copy is smaller than the results. That saves their listing,
-// which can require another transfer job.
-func isClearlyPartial(view *wire.JobView, result filecopy.Result) bool {
-	job := &view.Job
+// isClearlyPartial reports whether a copy is smaller than the results.
+func isClearlyPartial(job *wire.Job, result filecopy.Result) bool {
 	if job.Hosts > 1 || job.KeptBy != "" { // the ranks can share paths, and a hold can delete files
 		return false
 	}
 	return job.Work != nil && job.Work.Sizes != nil && result.Bytes < job.Work.Sizes.Bytes
 }
 
-func (f *fetcher) isAway(rank wire.Job) bool {
-	_, away := f.away.Load(stored.Host(&rank))
-	return away
-}
-
-// copiedFiles finds the local files that a copy has written.
-type copiedFiles struct {
-	sources      []string // clean paths or patterns, relative to the job's directory
-	to           string   // filecopy.Result.Path
-	followsLinks bool
-	used         map[string]bool // the local paths that claim has returned true for
-}
-
-// claim reports whether the copy has included a result. Each local file counts for only one result,
-// because different results can have the same name, size and time.
-func (c *copiedFiles) claim(f files.File) bool {
-	for _, local := range c.destinations(f.Path) {
-		if info, err := os.Lstat(local); err == nil && !c.used[local] && c.resembles(info, f) {
-			c.used[local] = true
-			return true
-		}
+// SendReceipts tells the cluster about the jobs and ranks whose results are all among c.Downloads.
+// Call it after the command's last copy has ended, even with an error.
+func (c Copier) SendReceipts(ctx context.Context) {
+	present := c.Downloads.present()
+	var receipts []files.Receipt
+	for _, copied := range c.Downloads.copies {
+		has := func(f files.File) bool { return copied.claim(f, present) }
+		receipts = append(receipts, copied.results.Receipts(copied.submitter, has)...)
 	}
-	return false
+	files.OutboxOf(c.Config).Send(ctx, c.Client, receipts)
 }
 
-// destinations returns the local paths to which the sources can have copied a result. A source
-// becomes either the destination itself, or one of its entries.
-func (c *copiedFiles) destinations(name string) (paths []string) {
-	for top := name; ; top = path.Dir(top) {
+// present returns the number of local files for each version. No copy may be running.
+func (d *Downloads) present() map[deliveredFile]int {
+	counts := map[deliveredFile]int{}
+	for _, file := range d.byLocal {
+		counts[file]++
+	}
+	return counts
+}
+
+// claim reports whether the copy has delivered a result, and then removes it from present. Each
+// local file counts only once, because different results can have the same name, size and time.
+func (c *finishedCopy) claim(f files.File, present map[deliveredFile]int) bool {
+	want := deliveredFile{job: f.JobID, isLink: f.Target != ""}
+	if !want.isLink {
+		want.size, want.modified = f.Bytes, f.Modified.UnixNano()
+	}
+	for top := f.Path; ; top = path.Dir(top) {
 		if slices.ContainsFunc(c.sources, func(source string) bool { return filecopy.Selects(source, top) }) {
-			below := name
-			if top != "." {
-				below = strings.TrimPrefix(name, top)
+			if want.isLink && (c.followsLinks || top == f.Path) { // the copy has its target instead
+				return true
 			}
-			below = filepath.FromSlash(below)
-			paths = append(paths, filepath.Join(c.to, below), filepath.Join(c.to, path.Base(top), below))
+			below := f.Path
+			if top != "." {
+				below = strings.TrimPrefix(f.Path[len(top):], "/")
+			}
+			// The path includes the source's name if that is a file, or one of several.
+			for _, want.path = range []string{below, path.Join(path.Base(top), below)} {
+				if present[want] > 0 {
+					present[want]--
+					return true
+				}
+			}
 		}
 		if top == "." {
-			return paths
+			return false
 		}
 	}
-}
-
-// coarseTime is the resolution of modification times on FAT, the coarsest common file system.
-const coarseTime = 2 * time.Second
-
-// resembles reports whether a local file is the listed version of a result, which can have changed
-// since the copy.
-func (c *copiedFiles) resembles(info fs.FileInfo, f files.File) bool {
-	if f.Target != "" {
-		return c.followsLinks || info.Mode().Type() == fs.ModeSymlink
-	}
-	resolution := time.Microsecond
-	if info.ModTime().Nanosecond()%int(10*time.Millisecond) == 0 { // exFAT stores hundredths
-		resolution = coarseTime
-	}
-	return info.Mode().IsRegular() && info.Size() == f.Bytes && info.ModTime().Sub(f.Modified).Abs() < resolution
 }

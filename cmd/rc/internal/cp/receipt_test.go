@@ -1,45 +1,41 @@
 package cp
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"rcd/cmd/rc/internal/files"
+	"rcd/filecopy"
 )
 
-func TestACopyCoversOnlyTheResultsThatItWrote(t *testing.T) {
+func TestACopyCoversOnlyTheResultsThatItDelivered(t *testing.T) {
 	modified := time.Unix(1000, 123456789)
 	// The results a/model and b/model have the same size and time.
 	for _, c := range []struct {
-		sources, to, local, want string
+		sources, delivered, want string
+		overwritten              string        // a local file that another job's copy replaces
 		later                    time.Duration // how much newer the listed results are
 	}{
-		{sources: ".", to: ".", local: "a/model b/model", want: "a/model b/model"},
-		{sources: ".", to: ".", local: "a/model", want: "a/model"},
-		{sources: ".", to: ".", local: "a/model b/model", later: time.Millisecond},
-		{sources: "a", to: "new", local: "new/model", want: "a/model"},
-		{sources: "b/model", to: "renamed", local: "renamed", want: "b/model"},
-		{sources: "a b", to: ".", local: "a/model b/model", want: "a/model b/model"},
-		{sources: "{a,b}", to: ".", local: "a/model b/model", want: "a/model b/model"},
-		{sources: "a", to: "a", local: "a/model b/model", want: "a/model"},
-		{sources: "*/model", to: ".", local: "model", want: "a/model"},
+		{sources: ".", delivered: "a/model b/model", want: "a/model b/model"},
+		{sources: ".", delivered: "a/model", want: "a/model"},
+		{sources: ".", delivered: "a/model b/model", later: time.Nanosecond},
+		{sources: ".", delivered: "a/model b/model", overwritten: "a/model", want: "b/model"},
+		{sources: "a", delivered: "model", want: "a/model"},
+		{sources: "b/model", delivered: "model", want: "b/model"},
+		{sources: "a b", delivered: "a/model b/model", want: "a/model b/model"},
+		{sources: "{a,b}", delivered: "a/model b/model", want: "a/model b/model"},
+		{sources: "*/model", delivered: "model model", want: "a/model"},
 	} {
-		dir := t.TempDir()
-		for name := range strings.FieldsSeq(c.local) {
-			file := filepath.Join(dir, name)
-			for _, err := range []error{os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte("1"), 0o600), os.Chtimes(file, modified, modified)} {
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
+		var downloads Downloads
+		for name := range strings.FieldsSeq(c.delivered) {
+			downloads.recorder("j-1")(name, filecopy.Arrival{Path: name, Size: 1, Modified: modified})
 		}
-		copied := copiedFiles{sources: strings.Fields(c.sources), to: filepath.Join(dir, c.to), used: map[string]bool{}}
+		downloads.recorder("j-2")(c.overwritten, filecopy.Arrival{Path: c.overwritten, Size: 1, Modified: modified})
+		copied, present := finishedCopy{sources: strings.Fields(c.sources)}, downloads.present()
 		var got []string
 		for _, name := range []string{"a/model", "b/model"} {
-			if copied.claim(files.File{Path: name, Bytes: 1, Modified: modified.Add(c.later)}) {
+			if copied.claim(files.File{JobID: "j-1", Path: name, Bytes: 1, Modified: modified.Add(c.later)}, present) {
 				got = append(got, name)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
@@ -39,6 +40,7 @@ func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOp
 	if errors.Is(err, filecopy.ErrNotFound) {
 		return side{err: &notStored{fmt.Sprintf("%q is not in the rc save snapshot, which rc files --saved lists", names[0])}, absent: true}
 	}
+	f.origins.Store(rank.ID, files.Origin{Saved: true})
 	version := rank.Work.Saved
 	note := fmt.Sprintf("copying what rc save stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
 	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version, stopReading: stop}

@@ -22,7 +22,10 @@ import (
 )
 
 // Copier copies files through a cluster.
-type Copier struct{ job.Cluster }
+type Copier struct {
+	job.Cluster
+	Downloads *Downloads // for SendReceipts; if nil, no copy counts as a fetch
+}
 
 // SyncPath is the special PATH in JOB:PATH that refers to the files uploaded with the job.
 const SyncPath = "@sync"
@@ -44,6 +47,7 @@ func (c Copier) Copy(ctx context.Context, o client.CopyOptions) (string, filecop
 		o.JobID, o.DeviceID, o.To = to.Job, to.Device, to.Path
 		return c.Client.Copy(ctx, o)
 	case o.JobID == "":
+		o.Delivered = c.Downloads.recorder("")
 		return c.Client.Copy(ctx, o)
 	}
 	return c.copyFromJob(ctx, o, false)

@@ -93,6 +93,8 @@ func pullDirectory(ctx context.Context, owner *client.Client, dir wire.Unfetched
 			textfmt.Count(len(existing.kept), "file"), name, files.Quoted(slices.Min(existing.kept)))
 	case copied.Unread > 0, report.Missing > 0:
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "some files could not be copied"}
+	case !files.CountsAsFetch():
+		return nil
 	}
 	return owner.ReportUnfetchedRead(ctx, dir, version)
 }

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -79,6 +80,53 @@ func (l *List) takeStoredInventories(ctx context.Context, c stored.Cluster, rank
 		}
 		l.takeStoredInventory(rank, saved, part.Files)
 	}
+}
+
+// Origin says from where a copy has read one rank's files.
+type Origin struct {
+	Stored bool // from the controllers
+	Saved  bool // from the controllers' rc save snapshot
+	// Listing is the host's list of the results, if it came with the copy.
+	Listing []byte
+}
+
+// NeedsTransfer reports whether OfCopy must start a transfer job to list the rank.
+func (o Origin) NeedsTransfer() bool { return !o.Stored && !o.Saved && len(o.Listing) == 0 }
+
+// OfCopy lists the results that a copy could have read, only for List.Receipts. origins has an
+// entry for the ID of each rank that had any of the copy's sources.
+func OfCopy(ctx context.Context, c *client.Client, view *wire.JobView, origins map[string]Origin) (*List, error) {
+	l := &List{ID: view.Job.ID}
+	for _, rank := range stored.Ranks(view) {
+		from, read := origins[rank.ID]
+		if !read {
+			continue
+		}
+		part := &List{ID: l.ID, path: ".", wantsReceipts: true}
+		if err := part.addOrigin(ctx, c, &rank, from); err != nil {
+			return nil, err // without this rank, it is unknown whose files it hides
+		}
+		l.inventories = append(l.inventories, part.inventories...)
+	}
+	return l, nil
+}
+
+// addOrigin lists a rank's results and takes their inventory, which is invalid after an error.
+func (l *List) addOrigin(ctx context.Context, c *client.Client, rank *wire.Job, from Origin) (err error) {
+	switch {
+	case from.Saved:
+		err = l.addStored(ctx, stored.Saved{Client: c}, rank.Work.Saved, rank.ID)
+		l.takeStoredInventory(rank, true, l.Files)
+	case from.Stored:
+		_, err = l.addStoredRank(ctx, c, rank)
+	case from.NeedsTransfer():
+		err = l.addHost(ctx, c, rank)
+		l.takeInventory(rank, model.DownloadFinal, l.Files, true)
+	default:
+		err = l.addListing(rank, bytes.NewReader(from.Listing))
+		l.takeInventory(rank, model.DownloadFinal, l.Files, true)
+	}
+	return err
 }
 
 // Receipts returns a receipt for each finished job or rank whose results are all on this machine.

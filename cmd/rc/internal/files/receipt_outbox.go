@@ -49,16 +49,23 @@ type ReceiptCluster interface {
 	ReportFetched(ctx context.Context, jobID string, fetched wire.FetchedRequest) error
 }
 
+// CountsAsFetch reports whether a download by this process counts as a fetch. A job's download does
+// not, because its temporary files and its files outside --results are deleted automatically.
+func CountsAsFetch() bool { return os.Getenv("RC_JOB_ID") == "" }
+
 // Send delivers receipts, and stores the rest after the first one fails. It reports no error,
 // because the download has succeeded.
 func (o Outbox) Send(ctx context.Context, c ReceiptCluster, receipts []Receipt) {
+	if !CountsAsFetch() {
+		return
+	}
 	requests, ctx := errgroup.WithContext(ctx)
 	requests.SetLimit(parallelReceipts)
 	for _, r := range receipts {
 		requests.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 			defer cancel()
-			err := c.ReportFetched(ctx, r.Job, r.Request)
+			err := report(ctx, c, r)
 			if isAnswered(err) {
 				o.remove(r)
 				return nil
@@ -91,7 +98,7 @@ func resend(ctx context.Context, c ReceiptCluster, file string) error {
 	if data, err := os.ReadFile(file); err == nil && json.Unmarshal(data, &r) == nil {
 		job, err := c.Job(ctx, r.Job)
 		if err == nil && job.SubmittedAt.Equal(r.SubmittedAt) {
-			err = c.ReportFetched(ctx, r.Job, r.Request)
+			err = report(ctx, c, r)
 		}
 		if !isAnswered(err) {
 			return err
@@ -99,6 +106,17 @@ func resend(ctx context.Context, c ReceiptCluster, file string) error {
 	}
 	_ = os.Remove(file) // sending it twice is harmless
 	return nil
+}
+
+// report sends a receipt. A controller that cannot record downloads rejects the field Download as
+// unknown, but passes the rest on to the host.
+func report(ctx context.Context, c ReceiptCluster, r Receipt) error {
+	err := c.ReportFetched(ctx, r.Job, r.Request)
+	if rejection, rejected := errors.AsType[*client.APIError](err); rejected && rejection.Status == http.StatusBadRequest {
+		r.Request.Download = ""
+		return c.ReportFetched(ctx, r.Job, r.Request)
+	}
+	return err
 }
 
 // isAnswered reports whether a request succeeded, or was rejected for a reason that cannot change.

@@ -78,13 +78,17 @@ type recorder struct {
 	submitted time.Time
 	err       error
 	recorded  int
+	old       bool // it rejects the field that version 0.10.0 lacks
 }
 
 func (r *recorder) Job(context.Context, string) (*wire.Job, error) {
 	return &wire.Job{SubmittedAt: r.submitted}, r.err
 }
 
-func (r *recorder) ReportFetched(context.Context, string, wire.FetchedRequest) error {
+func (r *recorder) ReportFetched(_ context.Context, _ string, fetched wire.FetchedRequest) error {
+	if r.err == nil && r.old && fetched.Download != "" {
+		return &client.APIError{Status: http.StatusBadRequest}
+	}
 	if r.err == nil {
 		r.recorded++
 	}
@@ -112,5 +116,26 @@ func TestAnUnansweredReceiptIsResentOnlyToItsJob(t *testing.T) {
 		if cluster.recorded != c.want || !outbox.IsEmpty() {
 			t.Errorf("%s: recorded %d receipts and kept %d, want %d and 0", name, cluster.recorded, len(outbox.entries()), c.want)
 		}
+	}
+}
+
+func TestAReceiptReachesAControllerThatCannotRecordIt(t *testing.T) {
+	for _, first := range []error{nil, context.Canceled} {
+		outbox, cluster := Outbox{dir: t.TempDir()}, &recorder{submitted: written, err: first, old: true}
+		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written, Request: wire.FetchedRequest{Download: model.DownloadFinal}}})
+		cluster.err = nil
+		outbox.Resend(t.Context(), cluster)
+		if cluster.recorded != 1 {
+			t.Errorf("after the error %v, the controller accepted %d receipts, want 1", first, cluster.recorded)
+		}
+	}
+}
+
+func TestADownloadInsideAJobIsNoFetch(t *testing.T) {
+	t.Setenv("RC_JOB_ID", "j-2")
+	outbox, cluster := Outbox{dir: t.TempDir()}, &recorder{}
+	outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1"}})
+	if cluster.recorded != 0 || !outbox.IsEmpty() {
+		t.Errorf("recorded %d receipts and kept %d, want none", cluster.recorded, len(outbox.entries()))
 	}
 }
