@@ -108,6 +108,9 @@ func (n *node) BundleObject(_ context.Context, owner string, id, sum bundle.Sum)
 		_, err := n.use(owner, sampleSum, nil, ErrBundleLost)
 		return []byte(manifests[id.String()]), err
 	}
+	if sum == bundle.SumOf(sampleList) {
+		return sampleList, nil
+	}
 	if sum != sampleSum {
 		return nil, ErrNotInBundle
 	}

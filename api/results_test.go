@@ -40,7 +40,7 @@ const (
 var (
 	firstResults, secondResults = resultsManifest(1), resultsManifest(2)
 
-	manifests = map[string]string{sampleID: sampleManifest, idOf(firstResults): firstResults, idOf(secondResults): secondResults}
+	manifests = map[string]string{sampleID: sampleManifest, idOf(firstResults): firstResults, idOf(secondResults): secondResults, idOf(listedResults): listedResults}
 )
 
 func resultsManifest(objects int) string {

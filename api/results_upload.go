@@ -289,8 +289,10 @@ func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsRepo
 			return nil, err
 		}
 	}
-	_, err = s.proposeBoth(ctx, &call{}, command.Request{}, command.Request{}, report)
-	return nil, err
+	if _, err = s.proposeBoth(ctx, &call{}, command.Request{}, command.Request{}, report); err != nil {
+		return nil, err
+	}
+	return nil, s.markStoredIfFetched(ctx, report.Job)
 }
 
 // confirmResults verifies that a quorum has the uploaded results on disk, and returns their size.

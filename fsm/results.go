@@ -320,7 +320,7 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 	if b.Unsaved == 0 && storesAll(j, &w, b) {
 		w.StoredProgressMS = w.Stored.ProgressMS
 	}
-	markFinalFetched(&w)
+	markRestFetched(&w)
 	t.emitResults(t.putWork(j, w), reportText(b, w.Run))
 	return outcome{jobs: []uint64{j.Number}}
 }

@@ -26,10 +26,14 @@ func (t *txn) resultsFetched(b *command.ResultsFetched) outcome {
 	case model.DownloadFinal:
 		// A restored backup can contain serials that exceed the current index.
 		w.Receipt = model.Receipt{Digest: b.Digest, Serial: max(t.atIndex, t.lastSerial(w.Run.Host)+1)}
-		markFinalFetched(&w)
+		markRestFetched(&w)
 	case model.DownloadStored:
-		if !w.Current() { // otherwise the final results have replaced the downloaded ones
+		// The final results may have replaced the downloaded ones, or have been uploaded after the
+		// directory changed.
+		if !w.Current() {
 			markFetched(&w, w.Stored, w.SavedRest())
+		} else if hasBundle(w.Stored, b.Bundle) {
+			markFetched(&w, w.Stored)
 		}
 	case model.DownloadSaved:
 		markFetched(&w, w.Saved, w.SavedRest())
@@ -38,16 +42,10 @@ func (t *txn) resultsFetched(b *command.ResultsFetched) outcome {
 	return outcome{}
 }
 
-// markFinalFetched marks the stored final results if the owner has downloaded them. A host often
-// uploads them only after the download.
-func markFinalFetched(w *model.Work) {
-	if w.Receipt == (model.Receipt{}) {
-		return
-	}
-	if w.Current() {
-		markFetched(w, w.Stored)
-	}
-	if w.RestCurrent() {
+// markRestFetched lets the stored files outside --results expire once the owner has downloaded the
+// final results. A host may upload them only after the download.
+func markRestFetched(w *model.Work) {
+	if w.Receipt != (model.Receipt{}) && w.RestCurrent() {
 		markFetched(w, w.Rest)
 	}
 }

@@ -23,8 +23,8 @@ func (l *log) runWithResults() *model.Job {
 
 func TestADownloadCoversOnlyItsVersion(t *testing.T) {
 	for name, c := range map[string]struct {
-		download                model.Download
-		afterUpload, wantsFinal bool
+		download               model.Download
+		afterUpload, tellsHost bool
 	}{
 		"final, after the upload":     {model.DownloadFinal, true, true},
 		"final, before the upload":    {model.DownloadFinal, false, true},
@@ -49,8 +49,16 @@ func TestADownloadCoversOnlyItsVersion(t *testing.T) {
 				l.ok(downloadOf(j, c.download))
 			}
 			w := l.job(j.Number).Work
-			if told := w.Receipt != (model.Receipt{}); w.Stored.Fetched != c.wantsFinal || told != c.wantsFinal {
-				t.Errorf("the final version is fetched: %t, and the host is told: %t; want %t", w.Stored.Fetched, told, c.wantsFinal)
+			if told := w.Receipt != (model.Receipt{}); w.Stored.Fetched || told != c.tellsHost {
+				t.Errorf("the final version is fetched: %t, and the host is told: %t; want false and %t", w.Stored.Fetched, told, c.tellsHost)
+			}
+			for _, digit := range []string{"1", "2"} {
+				compared := downloadOf(j, model.DownloadStored)
+				compared.Bundle = strings.Repeat(digit, 64)
+				l.ok(compared)
+				if got, want := l.job(j.Number).Work.Stored.Fetched, digit == "2"; got != want {
+					t.Errorf("after a comparison with bundle %s, the final version is fetched: %t, want %t", digit, got, want)
+				}
 			}
 		})
 	}

@@ -138,7 +138,7 @@ func TestAFetchOrAPurgeReleasesALastCopy(t *testing.T) {
 	l := workHosts(t, "a")
 	fetched, purged, left := l.lastCopy("1"), l.lastCopy("2"), l.lastCopy("3")
 	l.pruneWith("max_finished", 0, 3)
-	l.ok(&command.ResultsFetched{Job: fetched.Number, Download: model.DownloadFinal, Digest: strings.Repeat("0", 64)})
+	l.ok(&command.ResultsFetched{Job: fetched.Number, Download: model.DownloadStored, Digest: strings.Repeat("0", 64), Bundle: fetched.Work.Stored.Bundle.ID})
 	l.ok(&command.ResultsDelete{Job: purged.Number, Purge: true})
 	l.wantRetainedResults("13!")
 	if got := l.m.View().LastCopies(left.Submitter); len(got) != 1 || got[0].Number != left.Number {

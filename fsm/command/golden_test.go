@@ -103,6 +103,7 @@ var fieldLevels = map[string]uint32{
 	"JobSpec.Umask":    11,
 
 	"TokenCreate.SameUser": 11, "PersonSet.SameUser": 11,
+	"ResultsFetched.Bundle": 11,
 }
 
 // levelOf returns the feature level with whose fields the golden file shows a field of a struct.

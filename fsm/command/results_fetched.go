@@ -11,4 +11,7 @@ type ResultsFetched struct {
 	Job      uint64         `cbor:"1,keyasint"`
 	Download model.Download `cbor:"2,keyasint"`
 	Digest   string         `cbor:"3,keyasint"` // see model.Receipt
+	// Bundle, if set, is the ID of a stored bundle that the leader has found to have only downloaded
+	// files. Nothing else marks the stored final results as fetched.
+	Bundle string `cbor:"4,keyasint,omitempty"`
 }
