@@ -165,7 +165,7 @@ func (t *txn) shareRestriction(j *model.Job) {
 type deferredRefusals struct {
 	jobs       []uint64
 	fewer      bool     // some jobs have fewer hosts than before
-	recovered  []string // hosts that have regained an ability, or have stopped pausing a user
+	recovered  []string // hosts that have regained an ability or disk space, or have stopped pausing a user
 	impaired   []string // hosts that have lost one
 	responding []string // hosts on which a file system responds again
 }
@@ -200,7 +200,7 @@ func (t *txn) noteAbilities(old, now *model.Device) {
 	if is&^was != 0 {
 		t.refusals.impaired = append(t.refusals.impaired, now.Host)
 	}
-	if was&^is != 0 || t.resumesUser(old, now) {
+	if was&^is != 0 || t.resumesUser(old, now) || t.regainsRoom(old, now) {
 		t.refusals.recovered = append(t.refusals.recovered, now.Host)
 	}
 }

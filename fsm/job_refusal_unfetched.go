@@ -60,6 +60,12 @@ func (v *View) resumesUser(old, now *model.Device) bool {
 	return slices.ContainsFunc(v.pausedUsers(old), func(user string) bool { return !slices.Contains(still, user) })
 }
 
+// regainsRoom reports whether a device's host has freed enough space for a job that it has refused
+// because of unfetched results.
+func (v *View) regainsRoom(old, now *model.Device) bool {
+	return v.meta.Feature >= command.LevelPausedUsers && old.AwaitsRoom() && !now.AwaitsRoom()
+}
+
 // pausedText explains why the given hosts do not take a job. Jobs store it as their reason.
 func pausedText(j *model.Job, hosts []hostCause) string {
 	disks := "the disk of " + hosts[0].host

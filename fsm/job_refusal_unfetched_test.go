@@ -13,8 +13,13 @@ import (
 // pauseUsers reports all users whose unfetched results fill a host's disk.
 func (l *log) pauseUsers(host string, users ...string) {
 	l.tb.Helper()
+	l.replaceLabels(host, model.PausedUsersLabels(users))
+}
+
+func (l *log) replaceLabels(host string, labels map[string]string) {
+	l.tb.Helper()
 	set := model.DeviceLabels{Name: "gpu0"}
-	for key, value := range model.PausedUsersLabels(users) {
+	for key, value := range labels {
 		set.Labels = append(set.Labels, model.KV{Key: key, Value: value})
 	}
 	l.ok(&command.LabelsReplace{Host: host, Instance: "i1", Source: model.Detected, Sets: []model.DeviceLabels{set}})
@@ -77,6 +82,18 @@ func TestAJobNeverFailsBecauseOfUnfetchedResults(t *testing.T) {
 		l.wantWaitReason(j, WaitRefused, "it tries again when there is room")
 		l.advanceMS(maxRefusalPauseMS)
 		l.ok(&command.Sweep{})
+	}
+	l.wantJob(j.Number, model.JobAssigned)
+}
+
+func TestAJobThatDidNotFitStartsAsSoonAsItsHostHasRoom(t *testing.T) {
+	l := hostsThatServe(t, "a")
+	j := l.queued(synced())
+	for range 2 {
+		l.ok(refusedForResults(l.wantJob(j.Number, model.JobAssigned)))
+		l.replaceLabels("a", model.AwaitsRoomLabels(true))
+		l.wantJob(j.Number, model.JobQueued)
+		l.replaceLabels("a", model.AwaitsRoomLabels(false))
 	}
 	l.wantJob(j.Number, model.JobAssigned)
 }

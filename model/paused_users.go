@@ -53,6 +53,25 @@ func (d *Device) PausedUsers() (users []string) {
 	return users
 }
 
+// awaitsRoomLabel is the device label with which an agent reports that the files of a job that it
+// has refused with RefusalUnfetched still do not fit.
+const awaitsRoomLabel = "rcd_awaits_space"
+
+// AwaitsRoomLabels returns the labels that an agent sets on every device and CPU slot of its host
+// while a refused job waits for disk space. Their removal lets the refused jobs try again.
+func AwaitsRoomLabels(awaits bool) map[string]string {
+	if !awaits {
+		return nil
+	}
+	return map[string]string{awaitsRoomLabel: "true"}
+}
+
+// AwaitsRoom reports whether the device has the labels of AwaitsRoomLabels.
+func (d *Device) AwaitsRoom() bool {
+	_, ok := find(d.Detected, awaitsRoomLabel)
+	return ok
+}
+
 // Pausable reports whether a queued job stays off the hosts that pause its submitter. That applies
 // to a job with files, unless it is pinned to a host by its files or by a GPU reservation.
 func (j *Job) Pausable() bool {
