@@ -11,6 +11,18 @@ import (
 // fullEvery is the pause between two checks of a full disk, each of which lists the directories of jobs.
 const fullEvery = 3 * time.Second
 
+// A check of a low disk reads the records of all directories. watchRoom therefore pauses for
+// roomPauseFactor times the duration of a check, up to maxRoomPause, and uses about 5% of a core.
+const (
+	roomPauseFactor = 20
+	maxRoomPause    = 10 * time.Second
+)
+
+// roomPause returns the pause after a check that took the given time.
+func roomPause(least, took time.Duration) time.Duration {
+	return max(least, min(roomPauseFactor*took, maxRoomPause))
+}
+
 // watchRoom reports to the leader while the host has no room for the files of any job, until the agent stops.
 // It checks only the disk, so a job that is too large excludes the host for no other job. It also reports
 // the users that the host pauses.
@@ -19,6 +31,7 @@ func (a *agent) watchRoom() {
 	for pause := time.Duration(0); clock.Sleep(a.ctx, pause) == nil; {
 		var lack *model.Inability
 		pause = guardEvery
+		began := time.Now()
 		for _, root := range roots {
 			if full[root] = a.files.Full(a.ctx, root, full[root]); full[root] && lack == nil {
 				lack = &model.Inability{Detail: "no room on the disk of " + root, Remedy: "free space or inodes on that disk"}
@@ -28,6 +41,7 @@ func (a *agent) watchRoom() {
 		if a.reportPausedUsers() {
 			pause = fullEvery
 		}
+		pause = roomPause(pause, time.Since(began))
 		a.refillBallast()
 		a.diskFull.Store(lack != nil)
 		a.reportInability(model.AbilityFiles, lack)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"rcd/internal/await"
 	"rcd/internal/room"
@@ -59,5 +60,17 @@ func TestAMissingWorkingDirectoryIsReportedAndIsNoRefusal(t *testing.T) {
 	c.want(2, nil, "/no/such/program")
 	if o := c.outcome(t, 2); o.CwdMissing || !o.ProgramMissing || o.Refusal != model.RefusalNone {
 		t.Errorf("%+v", o)
+	}
+}
+
+func TestRoomChecksSlowDownWhenTheyAreCostly(t *testing.T) {
+	for took, want := range map[time.Duration]time.Duration{
+		time.Millisecond:       time.Second,
+		200 * time.Millisecond: 4 * time.Second,
+		time.Minute:            maxRoomPause,
+	} {
+		if got := roomPause(time.Second, took); got != want {
+			t.Errorf("after a check of %v, the pause is %v, want %v", took, got, want)
+		}
 	}
 }

@@ -1,23 +1,26 @@
 package agent
 
 import (
+	"slices"
+
 	"rcd/agent/internal/workdir"
 	"rcd/model"
 )
 
 // reportPausedUsers publishes the users whose unfetched results fill a disk, so that the leader
-// sends none of their jobs with files. It reports whether there are any.
+// sends none of their jobs with files. It reports whether there are any. It also publishes whether
+// a refused job still lacks disk space, so that the leader knows when to send it again.
 func (a *agent) reportPausedUsers() bool {
-	var users []string
-	for _, root := range a.usedRoots() {
-		users = append(users, a.files.Paused(a.ctx, root)...)
-	}
+	users := append(a.files.Paused(a.ctx, a.usedRoots()...), a.files.JustPaused()...)
+	users = slices.Compact(slices.Sorted(slices.Values(users)))
+	awaitsRoom := a.files.AwaitsRoom(a.ctx)
 	if a.ctx.Err() != nil { // checks that were cut short show nothing
 		return false
 	}
 	if a.facts.Pin("paused users", model.PausedUsersLabels(users)) {
 		a.log.Info("changed the users whose jobs wait because of their unfetched results", "users", users)
 	}
+	a.facts.Pin("awaited room", model.AwaitsRoomLabels(awaitsRoom))
 	return len(users) > 0
 }
 

@@ -25,10 +25,10 @@ func TestASweepThatOutgrowsItsHostWaitsUntilResultsAreFetched(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"box": 64}})
 	ann, bob := c.inProject("ann"), c.inProject("bob")
 	// The first three models each take a fifth of the disk. The fourth leaves 16% free, which is
-	// nearly full. The last two are small, because cleanup needs a second to remove fetched results.
+	// nearly full. The last two fit only after fetched results have been removed.
 	array := ann.must(`rc run --detach --each seed=1-6 -- sh -c '
 		stat -f -c "%a %b %S" . | (read free size block
-		case {seed} in 1|2|3) blocks=$((size / 5));; 4) blocks=$((free - size * 16 / 100));; *) blocks=1;; esac
+		case {seed} in 4) blocks=$((free - size * 16 / 100));; 5|6) blocks=$((size * 17 / 100));; *) blocks=$((size / 5));; esac
 		head -c $((blocks * block)) /dev/zero >model-{seed}.pt)'`)
 	c.state("j-4", "succeeded")
 	c.awaitPause("j-5")

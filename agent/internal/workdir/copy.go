@@ -35,7 +35,10 @@ func (d *Dirs) Create(ctx context.Context, j Job) error {
 	defer d.names.Unlock()
 	o := readOrigin(dir)
 	otherCluster := o.Cluster != "" && o.Cluster != j.Cluster
-	if otherCluster || !o.Stripped.IsZero() {
+	// After a restore, a new job can have the number of one that was lost.
+	otherTable := !o.Unstarted && o.runIn(dir).Generation != d.Table().Generation
+	lostJob := otherTable && j.NotRunHere && !d.Runs(j.Number)
+	if otherCluster || lostJob || !o.Stripped.IsZero() {
 		if err := d.setAside(dir); err != nil {
 			return err
 		}

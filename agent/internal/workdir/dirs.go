@@ -95,13 +95,15 @@ type Dirs struct {
 
 	names sync.Mutex // held while a directory or its origin is checked and then changed
 
-	mu       sync.Mutex                  // guards the fields below
-	promised map[uint64]room.Space       // space reserved but not yet written, by device
-	busy     map[string]bool             // the temporary files that are in use
-	fetching map[store.Key]chan struct{} // closed when the fetch has ended
-	measured map[string]usage            // by directory
-	unused   map[string]unusedSize       // by environment store
-	drafts   []*draft                    // oldest first
+	mu        sync.Mutex                  // guards the fields below
+	promised  map[uint64]room.Space       // space reserved but not yet written, by device
+	awaited   map[string]room.Space       // by root; see AwaitsRoom
+	refusedAt map[string]time.Time        // by submitter; see JustPaused
+	busy      map[string]bool             // the temporary files that are in use
+	fetching  map[store.Key]chan struct{} // closed when the fetch has ended
+	measured  map[string]usage            // by directory
+	unused    map[string]unusedSize       // by environment store
+	drafts    []*draft                    // oldest first
 }
 
 // Open loads the bundle cache and the state left by the previous agent. It creates no files.
@@ -127,6 +129,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	d := &Dirs{
 		Config: config, removing: make(chan struct{}, 1), unused: map[string]unusedSize{}, minDraftFiles: minDraftFiles,
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
+		awaited: map[string]room.Space{}, refusedAt: map[string]time.Time{},
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
 	}
 	d.unsynced.Store(true) // the previous agent may have left unsynced directories
@@ -174,6 +177,8 @@ type Job struct {
 	Submitter string
 	Pinned    bool          // the job cannot run on another host, so Paused does not apply to it
 	Mirror    *model.Mirror // nil without --mirror
+	// NotRunHere means that the lease table knows of no attempt on this host. Only Create uses it.
+	NotRunHere bool
 	// MountPoints are the paths in the directory at which the job sees volumes.
 	MountPoints []string
 	// Seeded lists the MountPoints under which earlier results are skipped, because the volume
@@ -238,6 +243,8 @@ type origin struct {
 	KeepsAll    bool    `json:"keeps_all,omitempty"` // copied from Job.KeepsAll
 	// Fetched is the Version.Stamps of the results that the owner has downloaded; see Dirs.MarkFetched.
 	Fetched string `json:"fetched,omitempty"`
+	// Crashed is the Version.Stamps of the files that a crashed service has left; see Dirs.Crashed.
+	Crashed string `json:"crashed,omitempty"`
 	// Receipt is the serial of the last wire.Receipt that was compared with the directory.
 	Receipt uint64 `json:"receipt,omitempty"`
 	// Store names the directory that holds the job's --setup environment, if any.

@@ -231,3 +231,19 @@ func (d *Dirs) isSettling(e entry) bool {
 	defer k.mu.Unlock()
 	return k.list.follows(table) && (unacked || k.ended[e.job] != 0 || slices.Contains(k.uploading, e.job))
 }
+
+// isInTransit reports whether a copy job or an upload uses a directory, or has ended so recently
+// that the directory still awaits the leader's next list.
+func (d *Dirs) isInTransit(e entry) bool {
+	if e.job == 0 { // set aside
+		return d.isPinned(e.path)
+	}
+	// The order of the checks is that in which the protection passes from one to the next.
+	if _, caching := d.caching.Load(e.job); caching || d.isPinned(e.path) || d.InUse(e.job) || d.Unacked(e.job) {
+		return true
+	}
+	k := &d.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.ended[e.job] != 0 || slices.Contains(k.uploading, e.job)
+}

@@ -207,8 +207,11 @@ func fileLayer(name, content string) (unpack.Layer, error) {
 // reserve reserves space for the directory, and then fills the cache if that has room too.
 func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
 	root := filepath.Dir(dir)
-	if !p.job.Pinned && slices.Contains(p.dirs.Paused(ctx, root), p.job.Submitter) {
-		return ErrKept
+	if err := p.dirs.relieveNow(ctx, root); err != nil {
+		return err
+	}
+	if err := p.dirs.checkPause(ctx, root, p.job.Job); err != nil {
+		return err
 	}
 	if err := p.cleanStage(); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 
 // Under disk pressure, only replaceable data is evicted: drafts, copy job records, fetched
 // directories (fetched_eviction.go), the cache, environments, inputs of finished jobs, and
-// directories that a later attempt has replaced.
+// directories that a later attempt has replaced or a crashed service has left (crashed.go).
 
 const (
 	// cacheGrace is how long an unused bundle is retained while the disk's reserve is intact.
@@ -72,8 +72,13 @@ func (r *relief) short(goal room.Space) bool { return !(room.Space{}).Covers(r.l
 
 // reclaimable returns how much of a directory can be deleted without losing what its job wrote.
 func (d *Dirs) reclaimable(ctx context.Context, e entry) room.Space {
-	switch u := d.measure(ctx, e); {
-	case d.stateOf(e, u) < restUnfetched:
+	u := d.measure(ctx, e)
+	return u.reclaimable(d.stateOf(e, u))
+}
+
+func (u *usage) reclaimable(s state) room.Space {
+	switch {
+	case s < restUnfetched:
 		return u.total
 	case u.inputs:
 		return u.total.Minus(u.results)
@@ -127,6 +132,7 @@ func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 		return false
 	})
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.isReplaced(e.path) && r.remove(e, causeReplaced) })
+	r.each(ctx, goal, func(e entry) bool { return r.removeCrashed(ctx, e) })
 }
 
 // each calls free for the finished jobs, the oldest first, until the goal is reached.
@@ -232,6 +238,32 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	defer unlock()
 	w.checked = time.Now()
 	r := d.newRelief(ctx, disk)
+	r.evict(ctx)
+	w.low, w.short = r.warning(ctx)
+	w.free = r.disk.Free
+	r.nameLargest(ctx, w)
+}
+
+// relieveNow takes the steps of Relieve on root's disk if it is low, and waits for any removal in
+// progress. Paused counts replaceable data as free, so a job must not start before it is gone.
+func (d *Dirs) relieveNow(ctx context.Context, root string) error {
+	disk, err := d.disk(root)
+	if err != nil || !disk.IsLow() {
+		return nil // the caller reports a disk that it cannot use
+	}
+	unlock, err := d.lockRemoval(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	d.newRelief(ctx, disk).evict(ctx)
+	return ctx.Err()
+}
+
+// evict removes replaceable data, the cheapest first, until the disk has the space that each kind
+// of data must leave.
+func (r *relief) evict(ctx context.Context) {
+	disk := r.disk
 	r.freeFetched(ctx, disk.Comfortable()) // early, because running jobs need space for their output
 	r.freeAnyFetched(ctx, disk.HostReserve())
 	r.freeCache(ctx, disk.Headroom(), cacheGrace)
@@ -242,9 +274,6 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r.freeEnvironments(ctx, goal, environmentGrace)
 	r.freeReclaimable(ctx, goal)
 	r.freeEnvironments(ctx, disk.HostReserve(), 0)
-	w.low, w.short = r.warning(ctx)
-	w.free = r.disk.Free
-	r.nameLargest(ctx, w)
 }
 
 // warning returns a low-disk warning, or nil. short reports whether free space would stay low even

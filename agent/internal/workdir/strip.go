@@ -87,10 +87,14 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 		return last
 	}
 	o := readOrigin(e.path)
-	now := usage{total: sizeBelow(ctx, e.path), unstarted: o.Unstarted, modified: e.modified}
-	var err error
-	if now.written, now.results, err = d.summarize(ctx, e.path, o.allWork()); err != nil { // assume that everything is a result
-		now.results = now.total
+	// The baseline is written at a job's start, and so reveals an origin that was lost or not updated.
+	_, err := os.Lstat(originFile(e.path) + baselineSuffix)
+	started := err == nil
+	now := usage{total: sizeBelow(ctx, e.path), unstarted: o.Unstarted && !started, modified: e.modified}
+	now.written, now.results, err = d.summarize(ctx, e.path, o.allWork())
+	lostOrigin := started && o == origin{} // its --results may have named a cache directory
+	if err != nil || lostOrigin {          // assume that everything is a result
+		now.written, now.results = summary{}, now.total
 	}
 	now.selected = now.written
 	if paths := o.resultPaths(); paths != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -41,44 +40,56 @@ type Unfetched struct {
 // nothing and does not wait for cleanup. It can take long to measure a directory for the first time.
 func (d *Dirs) Unfetched(ctx context.Context) []Unfetched {
 	roots := d.Roots()
-	all, _ := d.survey(ctx, roots[:])
-	return all
+	return d.survey(ctx, roots[:]).unfetched
 }
 
-// survey returns the unfetched directories in roots, oldest first, and the space that cleanup can
-// free in job directories.
-func (d *Dirs) survey(ctx context.Context, roots []string) (all []Unfetched, spare room.Space) {
+// inventory describes the directories in which no job runs.
+type inventory struct {
+	unfetched []Unfetched // oldest first
+	// kept is the space that counts against each submitter. Besides unfetched results, it includes
+	// fetched ones that a transfer is still reading, because cleanup cannot remove those yet.
+	kept map[string]room.Space
+	free room.Space // what cleanup can free; surveyDisk adds what is free already
+}
+
+func (d *Dirs) survey(ctx context.Context, roots []string) inventory {
+	s := inventory{kept: map[string]room.Space{}}
 	cluster := d.Table().Cluster
 	for _, root := range roots {
 		for _, e := range d.list(root) {
 			if ctx.Err() != nil || d.Runs(e.job) {
 				continue
 			}
-			o, settling, needed := readOrigin(e.path), d.isSettling(e), d.needed(e)
+			o, inTransit, settling, needed := readOrigin(e.path), d.isInTransit(e), d.isSettling(e), d.needed(e)
 			if needed && o.Retries && !d.InUse(e.job) { // a job that will run again has no results yet
 				continue
 			}
-			u, reclaimable := d.measure(ctx, e), d.reclaimable(ctx, e)
-			if !needed || settling {
-				spare = spare.Plus(reclaimable)
-			}
-			state := d.stateOf(e, u)
-			if state < restUnfetched || !isDir(e.path) { // a removal during the measurement looks like unreadable results
-				continue
-			}
-			run := o.runIn(e.path)
 			if cmp.Or(o.Cluster, cluster) != cluster {
 				o.Submitter = ""
 			}
-			all = append(all, Unfetched{
+			u := d.measure(ctx, e)
+			state := d.stateWith(e, &o, u)
+			if state == fetched && inTransit {
+				s.kept[o.Submitter] = s.kept[o.Submitter].Plus(u.total)
+				continue
+			}
+			if !needed || settling {
+				s.free = s.free.Plus(u.reclaimable(state))
+			}
+			if state < restUnfetched || !isDir(e.path) { // a removal during the measurement looks like unreadable results
+				continue
+			}
+			run, size := o.runIn(e.path), u.total.Minus(u.reclaimable(state))
+			s.kept[o.Submitter] = s.kept[o.Submitter].Plus(size)
+			s.unfetched = append(s.unfetched, Unfetched{
 				Directory: numberOf(e.path), Table: Table{o.Cluster, run.Generation}, Job: run.Job, Lease: run.Lease,
 				Owner: o.Owner, Submitter: o.Submitter, Root: root, SetAside: e.job == 0, Needed: needed,
-				OnlyRest: state == restUnfetched, Size: u.total.Minus(reclaimable), Ended: e.ended,
+				OnlyRest: state == restUnfetched, Size: size, Ended: e.ended,
 			})
 		}
 	}
-	slices.SortFunc(all, func(a, b Unfetched) int { return cmp.Or(a.Ended.Compare(b.Ended), cmp.Compare(a.Job, b.Job)) })
-	return all, spare
+	slices.SortFunc(s.unfetched, func(a, b Unfetched) int { return cmp.Or(a.Ended.Compare(b.Ended), cmp.Compare(a.Job, b.Job)) })
+	return s
 }
 
 // rootsOn returns the roots that are on a disk.
@@ -92,56 +103,44 @@ func (d *Dirs) isOn(disk room.Disk, dir string) bool {
 	return err == nil && other.Device == disk.Device
 }
 
-// Paused returns the users whose new jobs must not bring files to root's disk, in sorted order. If
-// the disk is low although replaceable data counts as free, these are the users whose unfetched
-// results exceed the free space. Paused is cheap while there is room.
-func (d *Dirs) Paused(ctx context.Context, root string) []string {
-	disk, err := d.Stat(root)
-	if err != nil || !disk.IsLow() {
-		return nil
+// Paused returns the users whose new jobs must not bring files to the disk of one of the roots, in
+// sorted order. If a disk is low although replaceable data counts as free, these are the users whose
+// unfetched results exceed the free space. Paused is cheap while there is room.
+func (d *Dirs) Paused(ctx context.Context, roots ...string) (users []string) {
+	seen := map[uint64]bool{}
+	for _, root := range roots {
+		disk, err := d.Stat(root)
+		if err != nil || !disk.IsLow() || seen[disk.Device] {
+			continue
+		}
+		seen[disk.Device] = true
+		s := d.surveyDisk(ctx, disk)
+		if s.free.Covers(disk.Comfortable()) {
+			continue
+		}
+		for user, size := range s.kept {
+			if user != "" && !s.free.Covers(size) {
+				users = append(users, user)
+			}
+		}
 	}
-	all, free := d.surveyDisk(ctx, disk)
-	if free.Covers(disk.Comfortable()) {
-		return nil
-	}
-	kept := map[string]room.Space{}
-	for _, u := range all {
-		kept[u.Submitter] = kept[u.Submitter].Plus(u.Size)
-	}
-	maps.DeleteFunc(kept, func(user string, size room.Space) bool { return user == "" || free.Covers(size) })
-	return slices.Sorted(maps.Keys(kept))
+	slices.Sort(users)
+	return slices.Compact(users)
 }
 
-// surveyDisk returns the unfetched directories on a disk, and the space that would be free without
-// replaceable data.
-func (d *Dirs) surveyDisk(ctx context.Context, disk room.Disk) (all []Unfetched, free room.Space) {
+// surveyDisk describes the directories on a disk. Its free space includes all replaceable data.
+func (d *Dirs) surveyDisk(ctx context.Context, disk room.Disk) inventory {
 	roots := d.rootsOn(disk)
-	all, free = d.survey(ctx, roots)
-	free = free.Plus(d.unusedEnvironments(ctx, roots))
+	s := d.survey(ctx, roots)
+	s.free = s.free.Plus(d.unusedEnvironments(ctx, roots))
 	if d.isOn(disk, d.cacheDir()) {
-		free.Bytes += d.cache.Usage().Bytes
+		s.free.Bytes += d.cache.Usage().Bytes
 	}
 	if now, err := d.Stat(disk.Dir); err == nil { // cleanup may have run during the survey
 		disk = now
 	}
-	return all, free.Plus(disk.Free)
-}
-
-// explainFull returns ErrKept instead of a *room.FullError if the files would fit once the unfetched
-// results are gone.
-func (d *Dirs) explainFull(ctx context.Context, err error) error {
-	full, ok := errors.AsType[*room.FullError](err)
-	if !ok {
-		return err
-	}
-	all, free := d.surveyDisk(ctx, full.Disk)
-	for _, u := range all {
-		free = free.Plus(u.Size)
-	}
-	if len(all) > 0 && free.Covers(full.Need.Plus(full.Disk.Reserve())) {
-		return ErrKept
-	}
-	return err
+	s.free = s.free.Plus(disk.Free)
+	return s
 }
 
 // state says what would be lost with a directory. The values are ordered by that loss.
@@ -149,6 +148,7 @@ type state uint8
 
 const (
 	noResults     state = iota // the job wrote no file, or never started
+	crashed                    // see Dirs.Crashed
 	replaced                   // a later attempt has received the files
 	fetched                    // the owner has downloaded everything that the job wrote
 	restUnfetched              // only files outside --results have not been downloaded
@@ -158,13 +158,21 @@ const (
 // stateOf returns the state of a directory with the usage u. An upload to the controllers does not
 // affect it, because they may evict their copy.
 func (d *Dirs) stateOf(e entry, u usage) state {
-	switch mark := readOrigin(e.path).Fetched; {
+	o := readOrigin(e.path)
+	return d.stateWith(e, &o, u)
+}
+
+// stateWith is stateOf for a caller that has read the directory's origin.
+func (d *Dirs) stateWith(e entry, o *origin, u usage) state {
+	switch mark := o.Fetched; {
 	case u.unstarted, u.written.empty:
 		return noResults
 	case d.isReplaced(e.path):
 		return replaced
 	case mark != "" && mark == u.written.stamps:
 		return fetched
+	case o.Crashed != "" && o.Crashed == u.written.stamps:
+		return crashed
 	case u.selected.empty:
 		return restUnfetched
 	case mark != "" && mark == u.selected.stamps:

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rcd/internal/room"
@@ -249,6 +250,105 @@ func TestAPausedUsersJobWaitsUnlessItIsPinned(t *testing.T) {
 	}
 	h.MarkFetched(t.Context(), h.download(1, "model"))
 	h.must(job(2, "ann", false, 20))
+}
+
+func TestAResumedJobStartsOnlyAfterTheFetchedResultsAreGone(t *testing.T) {
+	h := newHost(t, 100)
+	h.train(1, 30)
+	h.squeeze(15)
+	h.Keep(wire.Directories{Index: 1})
+	next := h.bundle(2, "a", 1)
+	next.Submitter = "ann"
+	wantKept := func(when string) {
+		t.Helper()
+		if err := h.Unpack(t.Context(), next); !errors.Is(err, ErrKept) {
+			t.Fatalf("%s: got %v, want %v", when, err, ErrKept)
+		}
+	}
+	h.Runs = func(uint64) bool { return false }
+	h.running.Store(uint64(1), true)
+	h.MarkFetched(t.Context(), h.download(1, "model"))
+	wantKept("before the download has ended")
+	h.Acked(1, 2)
+	h.running.Clear()
+	wantKept("before the leader has released the directory")
+	h.Keep(wire.Directories{Index: 2})
+	h.must(h.Unpack(t.Context(), next))
+	h.want("j-2")
+}
+
+func TestAPauseThatHasRefusedAJobIsReportedHoweverShortItWas(t *testing.T) {
+	h := newHost(t, 100)
+	h.train(1, 30)
+	h.squeeze(15)
+	synctest.Test(t, func(t *testing.T) {
+		if err := h.checkPause(t.Context(), h.Roots()[0], Job{Submitter: "ann"}); !errors.Is(err, ErrKept) {
+			t.Fatalf("got %v, want %v", err, ErrKept)
+		}
+		h.must(removeAll(h.dir(1)))
+		for _, want := range [][]string{{"ann"}, nil} {
+			if got := h.JustPaused(); !slices.Equal(got, want) {
+				t.Errorf("JustPaused returns %q, want %q", got, want)
+			}
+			time.Sleep(2 * leastPause)
+		}
+	})
+}
+
+func TestTheHostNoticesWhenARefusedJobFits(t *testing.T) {
+	h := newHost(t, 100)
+	h.train(3, 15)
+	h.fill(30) // too much for a pause
+	want := func(when string, awaits bool) {
+		t.Helper()
+		if got := h.AwaitsRoom(t.Context()); got != awaits {
+			t.Errorf("%s: AwaitsRoom is %t, want %t", when, got, awaits)
+		}
+	}
+	want("before any refusal", false)
+	for _, units := range []int{40, 60} {
+		if err := h.Unpack(t.Context(), h.bundle(4, "a", units)); !errors.Is(err, ErrKept) {
+			t.Fatalf("got %v, want %v", err, ErrKept)
+		}
+	}
+	want("after the refusals", true)
+	h.MarkFetched(t.Context(), h.download(1, "model"))
+	want("after too small a fetch", true)
+	h.MarkFetched(t.Context(), h.download(2, "model"))
+	want("once the smaller job fits", false)
+	h.must(h.Unpack(t.Context(), h.bundle(4, "a", 40)))
+	want("after its start", false)
+}
+
+func TestFilesOutsideOfThePathsCountUntilTheyAreDownloadedOrDeleted(t *testing.T) {
+	for how, free := range map[string]func(*host){
+		"download": func(h *host) {
+			version, err := h.servedVersion("ann", 1)
+			h.must(err)
+			h.must(h.MarkServedFetched(wire.UnfetchedOrder{Directory: 1, Lease: 1, Owner: "ann", Fetched: version}))
+		},
+		"delete": func(h *host) {
+			h.Delete(h.t.Context(), wire.DeleteOrder{Unfetched: true, Directory: 1, Lease: 1, Owner: "ann"})
+		},
+	} {
+		t.Run(how, func(t *testing.T) {
+			h := newHost(t, 100)
+			h.start(1, 1, "out")
+			h.write(1, "out/loss", 0)
+			h.write(1, "ckpt", 30)
+			h.MarkFetched(t.Context(), h.download(1, "out/loss"))
+			h.squeeze(5)
+			h.wantUnfetched("1:ann:30+rest")
+			if got := h.Paused(t.Context(), h.Roots()[0]); !slices.Equal(got, []string{"ann"}) {
+				t.Errorf("%q are paused, want ann", got)
+			}
+			free(h)
+			h.wantUnfetched("")
+			if got := h.Paused(t.Context(), h.Roots()[0]); got != nil {
+				t.Errorf("%q are still paused", got)
+			}
+		})
+	}
 }
 
 func TestAJobMayUseTheReserveBesideUnfetchedResults(t *testing.T) {
