@@ -18,6 +18,9 @@ const (
 	// scanWait is how long a request waits for the directories' sizes. The leader waits 3 s for
 	// the response.
 	scanWait = 2 * time.Second
+	// frameWait limits the write of one frame. It exceeds the leader's 3 s, so that the leader decides
+	// when a host is too slow.
+	frameWait = 10 * time.Second
 )
 
 // serveUnfetched lists the unfetched directories, or marks one as fetched. Listing writes no files,
@@ -48,7 +51,7 @@ func (a *agent) serveUnfetched(ctx context.Context, conn net.Conn, order wire.Un
 		dirs, state = dirs[:wire.MaxHostUnfetched], wire.InventoryPartial
 	}
 	send := func(reply wire.UnfetchedReply) error {
-		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
+		_ = conn.SetWriteDeadline(time.Now().Add(frameWait))
 		return wire.WriteFrame(conn, wire.UnfetchedFrame(reply))
 	}
 	for chunk := range slices.Chunk(dirs, directoriesPerFrame) {

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"rcd/fsm/command"
+	"rcd/internal/progress"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -107,11 +108,27 @@ func (s *server) listUnfetched(ctx context.Context, c *call, in wire.UnfetchedRe
 			return nil, noSuchVolumeHost(in.Host)
 		}
 	}
+	// As for deleteResults, rank 0 stands for all ranks, and any other rank only for its own directories.
+	job := v.Job(q.job)
+	laterRank := job != nil && job.Rank > 0
+	var rankOn map[string]*model.Job
+	if laterRank {
+		rankOn = v.ranksByHost([]*model.Job{job})
+		agents = slices.DeleteFunc(slices.Clone(agents), func(a *model.Agent) bool { return rankOn[a.Host] == nil })
+	} else if job != nil {
+		rankOn = v.ranksByHost(v.Ranks(job))
+	}
 	releaseSlot(ctx, len(agents)*hostRequestBytes)
 	replies, errs := make([]wire.UnfetchedReply, len(agents)), make([]error, len(agents))
 	var requests sync.WaitGroup
 	for i, a := range agents {
-		requests.Go(func() { replies[i], errs[i] = s.unfetchedOnHost(ctx, v, a.Host, submitterOf(c.who, in.Submitter), q) })
+		order := &wire.UnfetchedOrder{Owner: q.owner, Submitter: q.user, AllUsers: q.user == "", Directory: q.job}
+		if rank := rankOn[a.Host]; rank != nil {
+			order.Directory = rank.DirectoryNumber(a.Host)
+		}
+		requests.Go(func() {
+			replies[i], errs[i] = s.unfetchedOnHost(ctx, v, a.Host, submitterOf(c.who, in.Submitter), order)
+		})
 	}
 	requests.Wait()
 	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
@@ -121,7 +138,7 @@ func (s *server) listUnfetched(ctx context.Context, c *call, in wire.UnfetchedRe
 	if err := takeSlot(context.WithoutCancel(ctx)); err != nil {
 		return nil, err
 	}
-	out := wire.UnfetchedList{Results: []wire.UnfetchedResults{}, Hosts: make([]wire.UnfetchedHost, len(agents))}
+	out := wire.UnfetchedList{Results: []wire.UnfetchedResults{}, Hosts: []wire.UnfetchedHost{}}
 	add := func(owner string, results wire.UnfetchedResults) {
 		if q.selects(owner, results.User) {
 			out.Results = append(out.Results, results)
@@ -130,12 +147,19 @@ func (s *server) listUnfetched(ctx context.Context, c *call, in wire.UnfetchedRe
 		}
 	}
 	for i, a := range agents {
-		out.Hosts[i] = wire.UnfetchedHost{Host: a.Host, State: replies[i].State, Message: unfetchedMessages[replies[i].State]}
+		// Every host is asked for a job, because a restore can lose the record of an attempt. But a job's
+		// list is not incomplete because of a host on which the job is not known to have run.
+		state := replies[i].State
+		unrelated := job != nil && rankOn[a.Host] == nil && in.Host == ""
+		if unrelated && (state == wire.InventoryHostAway || state == wire.InventoryTooOld) {
+			continue
+		}
+		out.Hosts = append(out.Hosts, wire.UnfetchedHost{Host: a.Host, State: state, Message: unfetchedMessages[state]})
 		for _, dir := range replies[i].Directories {
 			add(dir.Owner, v.describeDirectory(a.Host, dir))
 		}
 	}
-	if in.Host == "" {
+	if in.Host == "" && !laterRank { // a last copy can be purged only for all ranks
 		for _, last := range v.lastCopiesFor(q) {
 			add(last.owner, last.UnfetchedResults)
 		}
@@ -153,17 +177,13 @@ var unfetchedMessages = map[string]string{
 }
 
 // unfetchedOnHost asks a host for its unfetched directories. The reply is usable even if the error is
-// not nil: its state then says that the host is unreachable.
-func (s *server) unfetchedOnHost(ctx context.Context, v *view, host, caller string, q unfetchedQuery) (wire.UnfetchedReply, error) {
+// not nil: its state then says that the host is unreachable, or needs more time.
+func (s *server) unfetchedOnHost(ctx context.Context, v *view, host, caller string, order *wire.UnfetchedOrder) (wire.UnfetchedReply, error) {
 	away := wire.UnfetchedReply{State: wire.InventoryHostAway}
 	if v.hasProtocolBelow(host, protocolUnfetched) {
 		return wire.UnfetchedReply{State: wire.InventoryTooOld}, nil
 	}
-	order := &wire.UnfetchedOrder{Owner: q.owner, Submitter: q.user, AllUsers: q.user == "", Directory: q.job}
-	if job := v.Job(q.job); job != nil {
-		order.Directory = job.DirectoryNumber(host)
-	}
-	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 	conn, err := s.backend.Attach(ctx, callerOnHost(host, caller), 0, wire.StreamOpen{Unfetched: order})
 	if err != nil {
@@ -174,9 +194,12 @@ func (s *server) unfetchedOnHost(ctx context.Context, v *view, host, caller stri
 	var dirs []wire.HostDirectory
 	for len(dirs) <= wire.MaxHostUnfetched {
 		frame, err := wire.ReadFrame(conn, nil)
-		if err != nil {
+		if err != nil && ctx.Err() != nil { // the host has a session, so it is only slow
+			return wire.UnfetchedReply{State: wire.InventoryMeasuring}, err
+		} else if err != nil {
 			return away, err
 		}
+		progress.Report(ctx)
 		reply, err := frame.Unfetched()
 		if err != nil {
 			return away, err
@@ -229,14 +252,11 @@ type lastCopy struct {
 // lastCopiesFor returns the last copies of a query's user and job, oldest first. The ranks of a
 // multi-node job share one entry.
 func (v *view) lastCopiesFor(q unfetchedQuery) (all []*lastCopy) {
-	wanted, nowMS := q.job, v.now.UnixMilli()
-	if job := v.Job(q.job); job != nil {
-		wanted = job.FirstRank()
-	}
+	nowMS := v.now.UnixMilli()
 	byJob := map[uint64]*lastCopy{}
 	for _, kept := range v.KeptResults(nowMS) {
 		job, first := kept.Job, kept.Job.FirstRank()
-		if !kept.Last || cmp.Or(q.user, job.Submitter) != job.Submitter || cmp.Or(wanted, first) != first {
+		if !kept.Last || cmp.Or(q.user, job.Submitter) != job.Submitter || cmp.Or(q.job, first) != first {
 			continue
 		}
 		if byJob[first] == nil {

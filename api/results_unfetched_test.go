@@ -24,6 +24,9 @@ const (
 
 func keyOfUser(name string) string { return model.OwnerKey(model.UserScope(name), name) }
 
+// framePauses makes the simulated agent slow for some users.
+var framePauses = map[string]time.Duration{"distant": hostTimeout - time.Millisecond, "stalled": hostTimeout + time.Second}
+
 // serveUnfetched simulates an agent that ignores the order's filters, so that only the leader's
 // check hides other users' directories.
 func serveUnfetched(conn net.Conn, order wire.UnfetchedOrder) {
@@ -31,6 +34,7 @@ func serveUnfetched(conn net.Conn, order wire.UnfetchedOrder) {
 	if order.Fetched != "" {
 		return
 	}
+	pause := framePauses[order.Submitter]
 	for _, reply := range []wire.UnfetchedReply{
 		{Directories: []wire.HostDirectory{
 			{Directory: 1, Lease: 1, Owner: keyOfUser("ann"), Submitter: "ann", Bytes: 100, AgeMS: 5000},
@@ -43,6 +47,7 @@ func serveUnfetched(conn net.Conn, order wire.UnfetchedOrder) {
 			{Directory: 93, Bytes: 10, OtherCluster: true},
 		}},
 	} {
+		time.Sleep(pause)
 		_ = wire.WriteFrame(conn, wire.UnfetchedFrame(reply)) // the test checks the response
 	}
 }
@@ -146,6 +151,39 @@ func TestLastCopiesAreListedEvenIfNoHostResponds(t *testing.T) {
 		c.register()
 		wantHost(wire.InventoryTooOld)
 		n.refuses(wire.CodeNotFound, "POST", listUnfetchedPath, "rc_ann", `{"host":"far"}`)
+	})
+}
+
+func TestASlowHostIsNotReportedAsUnreachable(t *testing.T) {
+	withUnfetched(t, func(t *testing.T, _ *cluster, n *node) {
+		wantSame(t, n.unfetched(adminToken, `{"user":"stalled"}`).Hosts[0].State, wire.InventoryMeasuring)
+		wantSame(t, n.unfetched(adminToken, `{"user":"distant"}`).Hosts[0].State, wire.InventoryComplete)
+	})
+}
+
+func TestAJobsListCoversItsHostsAndALaterRanksOnlyItsOwn(t *testing.T) {
+	withUnfetched(t, func(t *testing.T, c *cluster, n *node) {
+		for _, host := range []string{"left", "right"} {
+			devices := []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "pool", Value: "pair"}}}}
+			c.must(&command.AgentRegister{Host: host, Instance: "i1", MachineID: host, Protocol: wire.AgentProtocol, Devices: devices})
+		}
+		n.submitAs("rc_ann", `{"selector":"pool=pair","hosts":2,"command":["train"],"results":["planted"]}`)
+		wantHosts := func(body, want string) {
+			t.Helper()
+			var got []string
+			for _, h := range n.unfetched("rc_ann", body).Hosts {
+				got = append(got, h.Host)
+			}
+			wantSame(t, strings.Join(got, " "), want)
+		}
+		wantHosts(`{"job_id":"j-1"}`, "box left right")
+		wantHosts(`{"job_id":"j-2"}`, c.job(2).Host)
+		wantHosts(`{"job_id":"j-2","host":"`+c.job(1).Host+`"}`, "")
+
+		c.nodes["c1"].detached.Store(true)
+		wantHosts(`{"job_id":"j-1"}`, "left right")
+		wantHosts(`{"job_id":"j-1","host":"box"}`, "box")
+		wantHosts(`{"job_id":"j-90"}`, "box left right")
 	})
 }
 
