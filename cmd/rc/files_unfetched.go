@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"rcd/cmd/rc/internal/failure"
@@ -26,10 +27,15 @@ type unfetchedFlags struct {
 	Yes       bool          `help:"Skip confirmation for --unfetched --delete."`
 }
 
+// isEmptyArgument reports whether arg is what an unset variable leaves of "$ID", "$ID:" or --flag="$VALUE".
+func isEmptyArgument(arg string) bool {
+	return arg == "" || arg == ":" || strings.HasPrefix(arg, "--") && strings.HasSuffix(arg, "=")
+}
+
 func (v *filesCmd) checkUnfetched(args []string) error {
 	switch {
-	case slices.Contains(args, ""): // an unset variable in a script must not select everything
-		return &failure.Usage{Text: "an argument is empty; to select all unfetched results, omit it"}
+	case slices.ContainsFunc(args, isEmptyArgument): // it must not select everything
+		return &failure.Usage{Text: "an argument is empty; omit it, or give it a value"}
 	case v.Path != "" || v.Saved:
 		return &failure.Usage{Text: "--unfetched selects whole jobs, so it cannot be combined with a path or --saved"}
 	case v.Purge:
@@ -59,8 +65,7 @@ func (v *filesCmd) runUnfetched(a *app) error {
 	} else if err != nil {
 		return err
 	}
-	forPeople := !table.IsData(v.Output) && v.Output != table.FormatName
-	if !v.Delete || forPeople {
+	if !v.Delete || v.printsTable() {
 		if err := v.printUnfetched(a.stdout, list); err != nil {
 			return err
 		}
@@ -70,7 +75,7 @@ func (v *filesCmd) runUnfetched(a *app) error {
 		if err := v.deleteUnfetched(a, cluster, q, list); err != nil {
 			return err
 		}
-	} else if forPeople {
+	} else if v.printsTable() {
 		v.summarizeUnfetched(a, list)
 	}
 	if !complete {
@@ -78,6 +83,8 @@ func (v *filesCmd) runUnfetched(a *app) error {
 	}
 	return nil
 }
+
+func (v *filesCmd) printsTable() bool { return !table.IsData(v.Output) && v.Output != table.FormatName }
 
 // unfetchedNotes explains the kinds of results that are not the directory of a job's last attempt.
 var unfetchedNotes = map[string]string{
@@ -180,10 +187,11 @@ func (v *filesCmd) confirmUnfetched(a *app, list *wire.UnfetchedList) error {
 		return nil
 	}
 	action := "permanently delete " + job.UnfetchedText(deletable)
-	if v.Host == "" {
-		action += ", including any copy on the controllers"
+	laterRank := strings.HasPrefix(v.Job, "j-") && deletable[0].JobID != v.Job // its directories are listed under rank 0
+	if v.Host == "" && !laterRank {
+		action += ", and purge the jobs whose results would remain on the controllers"
 	}
-	if !term.CanAsk() || table.IsData(v.Output) {
+	if !term.CanAsk() || !v.printsTable() { // ask only below the list
 		return &failure.Usage{Text: "this would " + action + "; add --yes to confirm"}
 	}
 	yes, err := term.Confirm(a.ctx, "This will "+action+". Continue?")

@@ -16,9 +16,12 @@ import (
 	"rcd/wire"
 )
 
-// measuringTries limits the requests while a host measures its directories. The host holds each
-// request for 2 s, so this is about a minute.
-const measuringTries = 30
+// A request to a host that is measuring its directories takes at least 2 s. So rc waits for at least
+// 10 minutes in all, and says so about twice a minute.
+const (
+	measuringTries       = 300
+	measuringNoticeTries = 15
+)
 
 // UnfetchedQuery selects results that nobody has fetched. The zero value selects all of the caller's.
 type UnfetchedQuery struct {
@@ -38,7 +41,7 @@ func (q UnfetchedQuery) selects(r wire.UnfetchedResults) bool {
 type Measuring struct{ Host string }
 
 func (e Measuring) String() string {
-	return fmt.Sprintf("host %s is measuring its directories", e.Host)
+	return fmt.Sprintf("waiting for host %s to measure its directories", e.Host)
 }
 
 // Unfetched lists the results that q selects. Check the state of each host in the list.
@@ -49,22 +52,45 @@ func (c Cluster) Unfetched(ctx context.Context, q UnfetchedQuery) (*wire.Unfetch
 	} else if q.ID != "" && !describe.IsArrayID(q.ID) {
 		return nil, &failure.Usage{Text: fmt.Sprintf("%.100q is not a complete ID, such as j-12; to list the IDs, run: rc files --unfetched", q.ID)}
 	}
-	for try := 1; ; try++ {
-		list, err := c.Client.Unfetched(ctx, request)
-		if failure.HasCode(err, wire.CodeNotFound) && q.Host == "" { // only the route can be missing
-			return nil, errors.New("the controllers are too old to list unfetched results; ask an administrator to upgrade them")
-		} else if err != nil {
-			return nil, err
-		}
-		slow := slices.IndexFunc(list.Hosts, func(h wire.UnfetchedHost) bool { return h.State == wire.InventoryMeasuring })
-		if slow < 0 || try == measuringTries {
-			list.Results = slices.DeleteFunc(list.Results, func(r wire.UnfetchedResults) bool { return !q.selects(r) })
-			return list, nil
-		}
-		if try == 1 {
-			c.emit(Measuring{list.Hosts[slow].Host})
+	list, err := c.Client.Unfetched(ctx, request)
+	if failure.HasCode(err, wire.CodeNotFound) && q.Host == "" { // only the route can be missing
+		return nil, errors.New("the controllers are too old to list unfetched results; ask an administrator to upgrade them")
+	} else if err != nil {
+		return nil, err
+	}
+	if err := c.awaitMeasuring(ctx, request, list); err != nil {
+		return nil, err
+	}
+	list.Results = slices.DeleteFunc(list.Results, func(r wire.UnfetchedResults) bool { return !q.selects(r) })
+	slices.SortStableFunc(list.Results, func(a, b wire.UnfetchedResults) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	return list, nil
+}
+
+// awaitMeasuring adds the directories of the hosts that were still measuring to list. It asks each
+// host separately, because several slow hosts might never all finish during the same request.
+func (c Cluster) awaitMeasuring(ctx context.Context, request wire.UnfetchedRequest, list *wire.UnfetchedList) error {
+	triesLeft := measuringTries
+	for i := range list.Hosts {
+		host := &list.Hosts[i]
+		request.Host = host.Host
+		for try := 0; host.State == wire.InventoryMeasuring && triesLeft > 0; try++ {
+			triesLeft--
+			if try%measuringNoticeTries == 0 {
+				c.emit(Measuring{host.Host})
+			}
+			more, err := c.Client.Unfetched(ctx, request)
+			if err != nil {
+				return err
+			}
+			if len(more.Hosts) != 1 {
+				return fmt.Errorf("the controllers have not listed host %q; try again", host.Host)
+			}
+			*host = more.Hosts[0]
+			list.Results = append(list.Results, more.Results...)
+			list.OtherTokenBytes += more.OtherTokenBytes
 		}
 	}
+	return nil
 }
 
 // UnfetchedDirectories returns the caller's unfetched directories of a job. unknown is the error from
@@ -99,7 +125,8 @@ func (c Cluster) deleteWithoutRecord(ctx context.Context, out *Deletion, unknown
 		return unknown
 	}
 	list, err := c.Unfetched(ctx, UnfetchedQuery{ID: out.ID, AllUsers: true})
-	if failure.HasCode(err, wire.CodeForbidden) { // the caller is no administrator
+	isAdmin := !failure.HasCode(err, wire.CodeForbidden)
+	if !isAdmin {
 		list, err = c.Unfetched(ctx, UnfetchedQuery{ID: out.ID})
 	}
 	if err != nil {
@@ -108,6 +135,10 @@ func (c Cluster) deleteWithoutRecord(ctx context.Context, out *Deletion, unknown
 	dirs, err := directoriesIn(list, out.ID, unknown)
 	if err != nil {
 		return err
+	}
+	// A host can have a directory with the same number from another cluster. It has no user.
+	if isAdmin && slices.ContainsFunc(dirs, func(r wire.UnfetchedResults) bool { return r.User == "" }) {
+		return fmt.Errorf("a directory named %s may belong to another cluster's job; to review it before deleting, run: rc files %[1]s --unfetched --all-users --delete", out.ID)
 	}
 	out.Jobs = []wire.ResultsDeletion{{JobID: out.ID}}
 	for _, dir := range dirs {
@@ -145,13 +176,19 @@ type UnfetchedDeletion struct {
 // KeptResults are results that were selected, but not deleted.
 type KeptResults struct {
 	wire.UnfetchedResults
-	State string `json:"state"` // as in wire.HostDeletion
+	State string `json:"state"` // as in wire.HostDeletion, or keptForDirectory
 }
+
+// keptForDirectory is the state of a last copy whose job has, or may have, a directory that must not
+// be deleted.
+const keptForDirectory = "has_directory"
 
 func (k KeptResults) String() string {
 	switch {
 	case k.State == wire.DeletionInUse:
 		return fmt.Sprintf("kept the results of job %s, because a job, a hold or a transfer needs them; try again when it finishes", k.JobID)
+	case k.State == keptForDirectory:
+		return fmt.Sprintf("kept the results of job %s on the controllers, because a host may still have a directory of that job; to delete both, run: rc files %[1]s --purge", k.JobID)
 	case k.Host == "":
 		return fmt.Sprintf("a controller has not confirmed the deletion for job %s; check rc status, then run: rc files %[1]s --purge", k.JobID)
 	}
@@ -202,7 +239,7 @@ func (c Cluster) DeleteUnfetched(ctx context.Context, q UnfetchedQuery, list *wi
 			}
 			out.add(r, done.State)
 			away[r.Host] = done.State == wire.DeletionHostAway
-			if r.Kind != wire.UnfetchedNotInHistory {
+			if r.Kind == wire.UnfetchedDirectory && done.State == wire.DeletionDone {
 				listed[r.JobID] = true
 			}
 		}
@@ -222,16 +259,27 @@ func (c Cluster) purgeLastCopies(ctx context.Context, q UnfetchedQuery, listed m
 	if err != nil {
 		return err
 	}
-	onHost := map[string]bool{} // a purge would delete these directories too
-	for _, r := range left.Results {
-		onHost[r.JobID] = onHost[r.JobID] || r.Kind != wire.UnfetchedLastCopy
-	}
+	onHost, complete := remainingDirectories(left, out.Deleted)
 	for _, r := range left.Results {
 		if r.Kind != wire.UnfetchedLastCopy || !listed[r.JobID] || !q.selects(r) {
 			continue
 		}
-		if r.InUse || onHost[r.JobID] {
+		if r.InUse {
 			out.add(r, wire.DeletionInUse)
+			continue
+		}
+		// A purge also deletes the job's directories, so every host of the job must show that it has none.
+		mayHaveDirectory := onHost[r.JobID]
+		if !mayHaveDirectory && !complete {
+			ofJob, err := c.Unfetched(ctx, UnfetchedQuery{ID: r.JobID, User: q.User, AllUsers: q.AllUsers})
+			if err != nil {
+				return err
+			}
+			found, answered := remainingDirectories(ofJob, out.Deleted)
+			mayHaveDirectory = len(found) > 0 || !answered
+		}
+		if mayHaveDirectory {
+			out.add(r, keptForDirectory)
 			continue
 		}
 		switch done, err := c.deleteOnHosts(ctx, r.JobID, true); {
@@ -244,4 +292,22 @@ func (c Cluster) purgeLastCopies(ctx context.Context, q UnfetchedQuery, listed m
 		}
 	}
 	return nil
+}
+
+// remainingDirectories returns the jobs in the history of which list has a directory, and whether every
+// host has listed all. It ignores those in deleted, because a host may have begun to list earlier.
+func remainingDirectories(list *wire.UnfetchedList, deleted []wire.UnfetchedResults) (jobs map[string]bool, complete bool) {
+	type directory struct{ job, host, lease string }
+	gone := map[directory]bool{}
+	for _, r := range deleted {
+		gone[directory{r.JobID, r.Host, r.LeaseID}] = true
+	}
+	jobs = map[string]bool{}
+	for _, r := range list.Results {
+		ofJob := r.Kind == wire.UnfetchedDirectory || r.Kind == wire.UnfetchedEarlierAttempt
+		if ofJob && !gone[directory{r.JobID, r.Host, r.LeaseID}] {
+			jobs[r.JobID] = true
+		}
+	}
+	return jobs, !slices.ContainsFunc(list.Hosts, func(h wire.UnfetchedHost) bool { return h.State != wire.InventoryComplete })
 }
