@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"rcd/fsm/command"
 	"rcd/internal/progress"
@@ -130,7 +131,9 @@ func (s *server) listUnfetched(ctx context.Context, c *call, in wire.UnfetchedRe
 			replies[i], errs[i] = s.unfetchedOnHost(ctx, v, a.Host, submitterOf(c.who, in.Submitter), order)
 		})
 	}
+	stop := progress.Busy(ctx, time.Minute) // or the client reports the controller as unresponsive
 	requests.Wait()
+	stop()
 	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err
 	}
