@@ -196,7 +196,12 @@ func (k KeptResults) String() string {
 }
 
 // Summary returns one line about the deleted results.
-func (d *UnfetchedDeletion) Summary() string { return "deleted " + UnfetchedText(d.Deleted) }
+func (d *UnfetchedDeletion) Summary() string {
+	if len(d.Deleted) == 0 {
+		return "deleted no results"
+	}
+	return "deleted " + UnfetchedText(d.Deleted)
+}
 
 // UnfetchedText describes results by their number of jobs and total size.
 func UnfetchedText(results []wire.UnfetchedResults) string {
