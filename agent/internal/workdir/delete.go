@@ -33,6 +33,9 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 	switch {
 	case len(dirs) == 0:
 		return wire.DeletionNothing, 0
+	case order.Unfetched && len(dirs) > 1:
+		d.Log.Warn("refused to delete one of several directories with the same lease; rc files ID --delete deletes them all", "job", order.Directory, "lease", order.Lease)
+		return wire.DeletionFailed, 0
 	case slices.ContainsFunc(dirs, d.needed):
 		return wire.DeletionInUse, 0
 	}

@@ -20,7 +20,7 @@ var ErrKept = errors.New("unfetched results fill its disk; to list them, run: rc
 type Unfetched struct {
 	Directory uint64 // the job number in the directory's name
 	// Table, Job and Lease identify the last attempt that ran in the directory. The table can be
-	// another cluster's. Older agents recorded none.
+	// another cluster's. Older agents recorded none. Lease can be made up; see listedLease.
 	Table
 	Job, Lease uint64
 	Owner      string // the key of the job's owner, if it was recorded
@@ -82,7 +82,7 @@ func (d *Dirs) survey(ctx context.Context, roots []string) inventory {
 			run, size := o.runIn(e.path), u.total.Minus(u.reclaimable(state))
 			s.kept[o.Submitter] = s.kept[o.Submitter].Plus(size)
 			s.unfetched = append(s.unfetched, Unfetched{
-				Directory: numberOf(e.path), Table: Table{o.Cluster, run.Generation}, Job: run.Job, Lease: run.Lease,
+				Directory: numberOf(e.path), Table: Table{o.Cluster, run.Generation}, Job: run.Job, Lease: d.listedLease(e.path),
 				Owner: o.Owner, Submitter: o.Submitter, Root: root, SetAside: e.job == 0, Needed: needed,
 				OnlyRest: state == restUnfetched, Size: size, Ended: e.ended,
 			})

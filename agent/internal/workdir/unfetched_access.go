@@ -2,9 +2,11 @@ package workdir
 
 import (
 	"context"
+	"hash/fnv"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -70,9 +72,23 @@ func (d *Dirs) numbered(number uint64) (dirs []entry) {
 	return dirs
 }
 
-func lastLeaseIn(dir string) uint64 {
+// Directories without a lease of their own get a number from this range instead. It is far above real
+// leases, even after a restore.
+const firstMadeUpLease = 1_000_000_000_000_000
+
+// listedLease returns the lease by which users tell dir from the other directories with its job number.
+// That is the lease of its last attempt, unless another directory can have the same one: another cluster
+// issued it, none was recorded, or dir was set aside before the attempt started.
+func (d *Dirs) listedLease(dir string) uint64 {
 	o := readOrigin(dir)
-	return o.runIn(dir).Lease
+	lease := o.runIn(dir).Lease
+	neverUsed := strings.HasPrefix(filepath.Base(dir), oldPrefix) && o.Run.Lease == 0
+	if lease != 0 && o.Cluster == d.Table().Cluster && !neverUsed {
+		return lease
+	}
+	hash := fnv.New64a()
+	_, _ = hash.Write([]byte(dir + "\x00" + o.Cluster)) // never fails
+	return firstMadeUpLease + hash.Sum64()%firstMadeUpLease
 }
 
 // unfetchedToDelete returns the directory that an order names, if the caller may delete it. The
@@ -80,7 +96,7 @@ func lastLeaseIn(dir string) uint64 {
 func (d *Dirs) unfetchedToDelete(order wire.DeleteOrder) []entry {
 	return slices.DeleteFunc(d.numbered(order.Directory), func(e entry) bool {
 		permitted := order.Admin || d.isOwnedBy(e.path, order.Owner)
-		return !permitted || lastLeaseIn(e.path) != order.Lease
+		return !permitted || d.listedLease(e.path) != order.Lease
 	})
 }
 
@@ -88,7 +104,7 @@ func (d *Dirs) unfetchedToDelete(order wire.DeleteOrder) []entry {
 // matches every attempt.
 func (d *Dirs) findOwned(number, lease uint64, owner string) (string, error) {
 	for _, e := range d.numbered(number) {
-		sameAttempt := lease == 0 || lastLeaseIn(e.path) == lease
+		sameAttempt := lease == 0 || d.listedLease(e.path) == lease
 		if sameAttempt && d.isOwnedBy(e.path, owner) {
 			return e.path, nil
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,7 +48,7 @@ func TestOnlyAnAdministratorReachesADirectoryThatIsNotProvablyTheCallers(t *test
 			if err := h.MarkServedFetched(wire.UnfetchedOrder{Directory: 1, Lease: 4, Owner: "ann", Fetched: "x"}); !errors.Is(err, ErrDeleted) {
 				t.Errorf("a receipt returns %v, want %v", err, ErrDeleted)
 			}
-			order := wire.DeleteOrder{Unfetched: true, Directory: 1, Lease: 4, Owner: "ann"}
+			order := wire.DeleteOrder{Unfetched: true, Directory: 1, Lease: h.listedLease(h.dir(1)), Owner: "ann"}
 			h.Delete(t.Context(), order)
 			h.want("j-1")
 			order.Admin = true
@@ -59,7 +60,7 @@ func TestOnlyAnAdministratorReachesADirectoryThatIsNotProvablyTheCallers(t *test
 
 func TestEachAttemptsDirectoryIsFetchedAndDeletedSeparately(t *testing.T) {
 	h := newHost(t, 100)
-	h.leaveDirectory("old-j-1-A", origin{Cluster: "c", Owner: "ann", Lease: 4})
+	h.leaveDirectory("old-j-1-A", origin{Cluster: "c", Owner: "ann", Lease: 4, Run: lastRun{Job: 1, Lease: 4}})
 	h.leaveDirectory("j-1", origin{Cluster: "c", Owner: "ann", Lease: 5})
 	version, err := h.servedVersion("ann", 4)
 	h.must(err)
@@ -71,4 +72,37 @@ func TestEachAttemptsDirectoryIsFetchedAndDeletedSeparately(t *testing.T) {
 	}
 	h.Delete(t.Context(), wire.DeleteOrder{Unfetched: true, Directory: 1, Lease: 4, Owner: "ann"})
 	h.want("j-1")
+}
+
+func TestDeletingAListedDirectorySparesOthersWithItsNumberAndLease(t *testing.T) {
+	ran := lastRun{Job: 1, Lease: 4}
+	for name, origins := range map[string][2]origin{
+		"another cluster's":           {{Cluster: "other", Owner: "ann", Run: ran}, {Cluster: "c", Owner: "ann", Run: ran}},
+		"prepared twice":              {{Cluster: "c", Owner: "ann", Lease: 4}, {Cluster: "c", Owner: "ann", Lease: 4, Run: ran}},
+		"without metadata":            {},
+		"an attempt before a restore": {{Cluster: "c", Owner: "ann", Run: ran}, {Cluster: "c", Owner: "ann", Run: lastRun{Generation: 9, Job: 1, Lease: 9001}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t, 100)
+			h.leaveDirectory("old-j-1-A", origins[0])
+			h.leaveDirectory("j-1", origins[1])
+			all := h.Unfetched(t.Context())
+			old := all[slices.IndexFunc(all, func(u Unfetched) bool { return u.SetAside })]
+			for range 2 { // clients repeat the request
+				h.Delete(t.Context(), wire.DeleteOrder{Unfetched: true, Directory: 1, Lease: old.Lease, Admin: true})
+				h.want("j-1")
+			}
+		})
+	}
+}
+
+func TestAnOrderThatFitsSeveralDirectoriesDeletesNone(t *testing.T) {
+	h := newHost(t, 100)
+	o := origin{Cluster: "c", Owner: "ann", Run: lastRun{Job: 1, Lease: 4}}
+	h.leaveDirectory("old-j-1-A", o)
+	h.leaveDirectory("j-1", o)
+	if state, _ := h.Delete(t.Context(), wire.DeleteOrder{Unfetched: true, Directory: 1, Lease: 4, Owner: "ann"}); state != wire.DeletionFailed {
+		t.Errorf("the state is %s, want %s", state, wire.DeletionFailed)
+	}
+	h.want("j-1 old")
 }
