@@ -106,6 +106,7 @@ type control struct {
 	running  map[uint64]bool
 	images   map[uint64]*model.UsedImage // by job, as reported at the start
 	deaf     bool                        // outcomes are not acked
+	unheard  []wire.Hello                // agents whose outcomes are never acked
 	facts    []wire.Facts
 	faults   []model.Fault
 	drains   []wire.HostDrain
@@ -259,10 +260,10 @@ func (c *control) Started(_ context.Context, start *command.JobStart) error {
 	return nil
 }
 
-func (c *control) Finish(_ context.Context, _, _ string, o model.Outcome) (uint64, bool, error) {
+func (c *control) Finish(_ context.Context, _, instance string, o model.Outcome) (uint64, bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.deaf {
+	if c.deaf || slices.ContainsFunc(c.unheard, func(h wire.Hello) bool { return h.Instance == instance }) {
 		return 0, false, errors.New("no quorum")
 	}
 	if d, ok := c.desired[o.Job]; ok && d.Lease == o.Lease {
@@ -310,11 +311,14 @@ func (c *control) outcome(t *testing.T, lease uint64) model.Outcome {
 	return o
 }
 
-// deafen has outcomes not acked.
+// deafen has outcomes not acked. Afterwards, only agents that attach later are heard, because a report
+// of a stopped agent may still be in transit.
 func (c *control) deafen(deaf bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.deaf = deaf
+	if c.deaf = deaf; !deaf {
+		c.unheard = slices.Clone(c.hellos)
+	}
 }
 
 func (c *control) isRunning(job uint64) bool {
