@@ -20,6 +20,7 @@ type servedRun struct {
 	reported   bool // its host has reported its end before the lease table gave it up
 	restStored bool
 	wasSilent  bool // its host has been silent since its end
+	fetched    bool // its owner has downloaded its results
 	// unservable: its host was retired, or has reported that it cannot read the files.
 	unservable bool
 	// dueRequest is the rc save whose paths are stored, and whose rest is not reported yet; 0: none.
@@ -315,6 +316,10 @@ func (x *checker) evictedLast(b *bundle) {
 	retired := b.of.served && x.last.Agent(b.of.host.name) == nil
 	lastCopy := b.last || retired
 	if j == nil || b.of != x.lastRun(j.Number) || !lastCopy {
+		return
+	}
+	if b.of.fetched {
+		x.w.count("fetched copy evicted")
 		return
 	}
 	x.w.count("last copy evicted")

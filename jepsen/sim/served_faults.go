@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strings"
 	"time"
 
 	"rcd/fsm/command"
@@ -21,7 +22,7 @@ func (w *World) servedFaults() []action {
 	if !w.options.served || focusOnGroups { // these faults would leave few steps for testing groups
 		return nil
 	}
-	return []action{
+	actions := []action{
 		{16, w.clients.submitTraining},
 		{10, w.clients.submitReader},
 		{40, w.moveWriter},
@@ -35,6 +36,28 @@ func (w *World) servedFaults() []action {
 		{3, w.replaceController},
 		{12, w.interruptTraining},
 	}
+	if w.options.latest {
+		actions = append(actions, action{6, w.clients.fetchResults})
+	}
+	return actions
+}
+
+// fetchResults downloads the results of a finished job, preferring last copies, and sends the receipt.
+func (c *clients) fetchResults() {
+	x := c.w.checker
+	kept := x.last.KeptResults(x.last.NowMS())
+	if len(kept) == 0 || x.last.FeatureLevel() < command.LevelReceipts {
+		return
+	}
+	j := oneOf(c.w, kept...).Job
+	for _, other := range kept {
+		if other.Last && c.w.chance(50) {
+			j = other.Job
+		}
+	}
+	x.lastRun(j.Number).fetched = true
+	receipt := &command.ResultsFetched{Job: j.Number, Download: model.DownloadFinal, Digest: strings.Repeat("0", 64)}
+	c.propose(command.Request{}, receipt, func(response) { c.w.evictBundles() })
 }
 
 // submitTraining submits a job that soon gets any device, and survives the loss of its host.

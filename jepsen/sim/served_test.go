@@ -31,8 +31,10 @@ func TestLastCopiesStayAtTheLatestLevel(t *testing.T) {
 		t.Errorf("seed %d: %v", seed, err)
 		return *failFast
 	})
-	if sum["results released"] == 0 {
-		t.Error("too little coverage: no results became a last copy")
+	for _, name := range []string{"results released", "fetched copy evicted"} {
+		if sum[name] == 0 {
+			t.Errorf("too little coverage: %q never occurred", name)
+		}
 	}
 }
 
