@@ -1,11 +1,10 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -27,11 +26,14 @@ const (
 // smallDiskDay is a random sequence of two users' work on a host with a small disk.
 type smallDiskDay struct {
 	*Cluster
-	host   *Proc
-	random *rand.Rand
+	host      *Proc
+	random    *rand.Rand
+	users     map[string]colleague
+	submitted int
 	// seen has the finished jobs. unfetched has the owners of those that nobody has fetched or deleted.
 	seen      map[string]bool
 	unfetched map[string]string
+	forgotten bool // the jobs have left the history
 }
 
 // settle waits until more jobs have finished, and all others wait for space. It returns those others.
@@ -72,15 +74,33 @@ func (d *smallDiskDay) settle() (waiting []wire.Job) {
 	return waiting
 }
 
-// fetch downloads a job's model, and checks that it is whole.
+// fetch downloads a job's model as on another machine of its owner, and checks that it is whole.
 func (d *smallDiskDay) fetch(job string) {
-	dir := d.t.TempDir()
-	d.MustRC("cp", job+":model", dir, "--as", d.unfetched[job])
-	delete(d.unfetched, job)
-	model, err := os.ReadFile(filepath.Join(dir, "model"))
-	if want := strings.Repeat(job+"\n", modelBytes)[:modelBytes]; err != nil || string(model) != want {
-		d.t.Errorf("the model of %s has %d bytes that begin with %.20q: %v", job, len(model), model, err)
+	download := "rc fetch " + job
+	if !d.forgotten && d.random.IntN(2) == 0 {
+		download = "rc cp " + job + ":model ."
 	}
+	model := d.users[d.unfetched[job]].must(fmt.Sprintf(
+		`cd %q; export XDG_CACHE_HOME="$PWD/cache"; %s >&2; find . -name model -exec cat {} +; echo end`, d.t.TempDir(), download))
+	delete(d.unfetched, job)
+	if want := strings.Repeat(job+"\n", modelBytes)[:modelBytes] + "end"; model != want {
+		d.t.Errorf("%s downloaded %d bytes that begin with %.20q", download, len(model), model)
+	}
+}
+
+// submit submits a job, or a sweep with several members. Bob's jobs also store their results on the
+// controllers, while those have room.
+func (d *smallDiskDay) submit(user string, members int) {
+	flags := ""
+	if members > 1 {
+		flags += fmt.Sprint(" --each seed=1-", members)
+	}
+	if user == "bob" {
+		flags += " --results model"
+	}
+	d.users[user].must(fmt.Sprintf("mkdir -p project; echo 1 >project/input; rc run --detach --sync project%s -- "+
+		"sh -c 'yes $RC_JOB_ID | head -c %d >model # {seed}'", flags, modelBytes))
+	d.submitted += members
 }
 
 // makeRoom fetches or deletes random results until every job can run.
@@ -92,9 +112,34 @@ func (d *smallDiskDay) makeRoom() {
 			d.fetch(job)
 			continue
 		}
-		d.UntilRC("files", job, "--delete", "--as", d.unfetched[job]) // refused while the leader still lists it
+		d.Eventually("the deletion of "+job, func() error { // refused while the leader still lists it
+			_, err := d.users[d.unfetched[job]].try("rc files " + job + " --unfetched --delete --yes")
+			return err
+		})
 		delete(d.unfetched, job)
 	}
+}
+
+// forgetJobs empties the history, and checks that rc still lists exactly the unfetched results.
+func (d *smallDiskDay) forgetJobs() {
+	d.MustRC("settings", "max_finished", "0")
+	d.forgotten = true
+	d.Eventually("the list of unfetched results", func() error {
+		var list wire.UnfetchedList
+		if err := json.Unmarshal([]byte(d.UntilRC("files", "--unfetched", "--all-users", "-o", "json")), &list); err != nil {
+			return err
+		}
+		listed := map[string]string{}
+		for _, results := range list.Results {
+			if results.Kind == wire.UnfetchedNotInHistory {
+				listed[results.JobID] = results.User
+			}
+		}
+		if len(list.Results) != len(listed) || !maps.Equal(listed, d.unfetched) {
+			return fmt.Errorf("it has %+v, want %v", list.Results, d.unfetched)
+		}
+		return nil
+	})
 }
 
 // disruptions returns each kind of disruption once, in random order.
@@ -115,19 +160,12 @@ func TestNoUnfetchedResultIsLostOnASmallDisk(t *testing.T) {
 	t.Parallel()
 	c, small := startSmall(t, 100)
 	c.MustRC("drain", "box") // jobs that are pinned to the small host would not wait
+	c.MustRC("settings", "max_bundle_share_bytes", fmt.Sprint(8*modelBytes))
 	leave(t, small, percentOfModels)
 	d := &smallDiskDay{Cluster: c, host: small, random: seed.Rand(t, 0), seen: map[string]bool{}, unfetched: map[string]string{}}
-	p, submitted := newProject(t, 1000), 0
-	submit := func(user string, members int) {
-		args := []string{"run", "-n", "--detach", "--sync", p.dir, "--as", user}
-		if members > 1 {
-			args = append(args, "--each", fmt.Sprint("seed=1-", members))
-		}
-		c.submit(append(args, "--", "sh", "-c", fmt.Sprintf("yes $RC_JOB_ID | head -c %d >model # {seed}", modelBytes))...)
-		submitted += members
-	}
-	submit("ann", 24+d.random.IntN(4))
-	submit("bob", 10+d.random.IntN(4))
+	d.users = map[string]colleague{"ann": c.colleague("ann"), "bob": c.colleague("bob")}
+	d.submit("ann", 24+d.random.IntN(4))
+	d.submit("bob", 10+d.random.IntN(4))
 
 	disruptions, waits := d.disruptions(), map[string]int{}
 	for waiting := d.settle(); len(waiting) > 0; waiting = d.settle() {
@@ -145,15 +183,16 @@ func TestNoUnfetchedResultIsLostOnASmallDisk(t *testing.T) {
 			disruptions[0]()
 			disruptions = disruptions[1:]
 			c.WaitHosts()
-			submit([]string{"ann", "bob"}[d.random.IntN(2)], 1)
+			d.submit([]string{"ann", "bob"}[d.random.IntN(2)], 1)
 		}
 		d.makeRoom()
 	}
 
-	if len(d.seen) != submitted || len(disruptions) > 0 || waits["a-1"] < 2 {
-		t.Errorf("%d of %d jobs ran, %d disruptions are left, and the sweeps waited %v times", len(d.seen), submitted, len(disruptions), waits)
+	if len(d.seen) != d.submitted || len(disruptions) > 0 || waits["a-1"] < 2 {
+		t.Errorf("%d of %d jobs ran, %d disruptions are left, and the sweeps waited %v times", len(d.seen), d.submitted, len(disruptions), waits)
 	}
-	for job := range d.unfetched {
+	d.forgetJobs()
+	for _, job := range slices.Sorted(maps.Keys(d.unfetched)) {
 		d.fetch(job)
 	}
 }
