@@ -18,15 +18,15 @@ import (
 func (s *server) releaseRoutes() []route {
 	return []route{{
 		pattern: "POST /v1/jobs/{id}/results/release", role: model.RoleAgent, write: change(s.releaseResults), unlogged: true,
-		summary: "Record that the controllers have the last copy of stored results. Only for their host, which may then delete them.",
+		summary: "Record that the controllers have the last copy of stored results. Only for their host, before it deletes them.",
 		request: wire.ResultsRelease{}, codes: []command.Code{wire.CodeBundleMissing, command.FeatureRefused, wire.CodeNotReady},
 	}}
 }
 
-// releaseResults handles a host's request to delete its copy of a job's results, which leaves the
-// controllers with the only copy. It verifies twice that the controllers have the files. The first
+// releaseResults handles a host's notice that it is deleting its copy of a job's results, which leaves
+// the controllers with the only copy. It verifies twice that the controllers have the files. The first
 // check keeps a false record out of the cluster state. The second follows the record, because until
-// the record exists, a controller may delete the files to free space.
+// the record exists, a controller may evict the files, and a 0.10.0 agent relies on the answer.
 func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRelease) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {

@@ -271,7 +271,7 @@ func hasBundle(version *model.Version, ids ...string) bool {
 	return found
 }
 
-// Releasable returns the stored versions that allow a host to delete its copy of a job's results.
+// Releasable returns the stored versions that become last copies when a host deletes a job's results.
 // It returns nil if they are missing, outdated or expired at the cluster time nowMS.
 func (v *View) Releasable(b *command.ResultsRelease, nowMS int64) []*model.Version {
 	j := v.jobs.get(b.Job)
@@ -289,7 +289,7 @@ func (v *View) Releasable(b *command.ResultsRelease, nowMS int64) []*model.Versi
 	return nil
 }
 
-// resultsRelease records that a host may delete its copy of stored results.
+// resultsRelease records that a host is deleting its copy of stored results.
 func (t *txn) resultsRelease(b *command.ResultsRelease) outcome {
 	if t.Releasable(b, t.NowMS()) == nil {
 		return reject(command.NoResults, "the results of job %s under lease %s are not stored; keep them on the host", model.JobID(b.Job), model.LeaseID(b.Lease))

@@ -189,12 +189,11 @@ type ResultsReport struct {
 	Sizes *model.ResultSizes `json:"sizes,omitempty"`
 }
 
-// ResultsRelease is a host's request for permission to delete its own copy of results that it has
-// uploaded.
+// ResultsRelease is a host's notice that it is about to delete its own copy of a job's results.
 type ResultsRelease struct {
 	Lease uint64 `json:"lease"` // identifies the run of the job, as in the Upload
-	// Rest is set if the host also needs the controllers to have the files that the job wrote
-	// outside its result paths (model.PartRest) before it deletes its copy.
+	// Rest makes the request fail unless the controllers also have the files that the job wrote
+	// outside its result paths (model.PartRest). Only agents of version 0.10.0 set it.
 	Rest bool `json:"rest,omitempty"`
 }
 
