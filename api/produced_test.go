@@ -156,6 +156,9 @@ var unseen = map[string]string{
 	"TokenCreated.last_used": "a new token has not been used",
 
 	"WaitReason.whole_fleet":         "never set, because jobs_ahead is exact",
+	"HostResults.protected":          "never set, because hosts keep all unfetched results",
+	"ProtectedResults.bytes":         "see above",
+	"ProtectedResults.files":         "see above",
 	"Work.on_hosts":                  "set by the client",
 	"GET /v1/whoami 500":             "it calls nothing that could fail or panic",
 	"GET /v1/whoami 500 store_error": "see above",
