@@ -124,24 +124,6 @@ func (a *agent) watchService(j *job, started time.Time) (stop func()) {
 	}
 }
 
-// crashTime matches the time for which a service must stay ready to restart without a backoff.
-const crashTime = 10 * time.Minute
-
-// markCrashed lets cleanup remove what a service has written, if its program has failed soon after
-// its start and before any request. j has a handle.
-func (a *agent) markCrashed(j *job, o model.Outcome) {
-	if j.service == nil || j.directory == "" || j.service.MayHaveServed() || j.service.Idle() >= crashTime {
-		return
-	}
-	a.mu.Lock()
-	killed := j.killing.Reason != ""
-	a.mu.Unlock()
-	if !killed && !o.Shutdown && o.End.State(o.ExitCode) == model.JobFailed {
-		dir := j.directory
-		a.wait.Go(func() { a.files.Crashed(a.ctx, dir, j.lease) })
-	}
-}
-
 // stopBeforeLimit kills a job shortly before its time limit, at which its shim would cut the open requests.
 // A job with a grace signal gets that instead.
 func (a *agent) stopBeforeLimit(ctx context.Context, j *job) {

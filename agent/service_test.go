@@ -158,25 +158,3 @@ func TestOnlyWhatAServiceHasWrittenStaysInItsCopy(t *testing.T) {
 		a.awaitOutcome(t, key{n, n})
 	}
 }
-
-func TestACrashedServiceLeavesNoResultsUnlikeOneThatEndsOrIsKilled(t *testing.T) {
-	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
-	for i, script := range []string{"touch log", "touch log; exec sleep 600", "touch log; exit 1"} {
-		n := uint64(i + 1)
-		o := serveBundle(a, script, nil).order(n, n)
-		o.Start.Serves = &model.Serves{Service: "web"}
-		a.Order(t.Context(), o)
-		await.True(t, "the start", func() bool {
-			_, err := os.Stat(filepath.Join(a.files.Path(workdir.Job{Number: n}), "sub", "log"))
-			return err == nil
-		})
-		if strings.Contains(script, "sleep") {
-			a.Order(t.Context(), order(wire.OrderKill, n, n))
-		}
-		a.awaitOutcome(t, key{n, n})
-	}
-	await.True(t, "results of only the first two jobs", func() bool {
-		left := a.files.Unfetched(t.Context())
-		return len(left) == 2 && left[0].Directory == 1 && left[1].Directory == 2
-	})
-}

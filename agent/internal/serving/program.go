@@ -37,7 +37,6 @@ type Program struct {
 	socket  *tunnel.Socket
 	loading error // why socket is nil
 	closed  bool
-	served  bool // see MayHaveServed
 	health  health
 	open    map[*Request]struct{}
 	changed chan struct{} // closed and replaced when socket or closed changes, and after Close when open does
@@ -55,7 +54,6 @@ func New(dir string, serves model.Serves, port uint16) *Program {
 // os.ErrNotExist if the job belongs to no service.
 func Load(dir string) (*Program, error) {
 	p := New(dir, model.Serves{}, 0)
-	p.served = true // the earlier agent has not recorded its requests
 	if err := record.Read(p.path, recordKind, &p.stored); err != nil {
 		return nil, err
 	}

@@ -46,16 +46,8 @@ func (p *Program) Admit(ctx context.Context, probe bool) (*Request, error) {
 	}
 	r := &Request{program: p, socket: p.socket, probe: probe, opened: p.clock()}
 	r.Used()
-	p.served = p.served || !probe
 	p.open[r] = struct{}{}
 	return r, nil
-}
-
-// MayHaveServed reports whether the program may have received a request other than a probe.
-func (p *Program) MayHaveServed() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.served
 }
 
 // Dial connects to the program.

@@ -244,26 +244,3 @@ func TestAClosedProgramFinishesItsOpenRequests(t *testing.T) {
 		after(2*time.Second, "the stream is silent", true)
 	})
 }
-
-func TestProbesDoNotCountAsServedRequests(t *testing.T) {
-	t.Parallel()
-	s, dir := listen(t, "127.0.0.1:0", 200), t.TempDir()
-	p := New(dir, model.Serves{}, s.port)
-	<-watch(t, p)
-	for _, probe := range []bool{true, false} {
-		r, err := p.Admit(t.Context(), probe)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.End()
-		if got := p.MayHaveServed(); got == probe {
-			t.Errorf("after a request with probe %t, MayHaveServed is %t", probe, got)
-		}
-	}
-	if err := p.Save(); err != nil {
-		t.Fatal(err)
-	}
-	if next, err := Load(dir); err != nil || !next.MayHaveServed() {
-		t.Errorf("the next agent rules out earlier requests (error: %v)", err)
-	}
-}

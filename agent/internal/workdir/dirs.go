@@ -243,8 +243,6 @@ type origin struct {
 	KeepsAll    bool    `json:"keeps_all,omitempty"` // copied from Job.KeepsAll
 	// Fetched is the Version.Stamps of the results that the owner has downloaded; see Dirs.MarkFetched.
 	Fetched string `json:"fetched,omitempty"`
-	// Crashed is the Version.Stamps of the files that a crashed service has left; see Dirs.Crashed.
-	Crashed string `json:"crashed,omitempty"`
 	// Receipt is the serial of the last wire.Receipt that was compared with the directory.
 	Receipt uint64 `json:"receipt,omitempty"`
 	// Store names the directory that holds the job's --setup environment, if any.

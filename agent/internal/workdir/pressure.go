@@ -14,7 +14,7 @@ import (
 
 // Under disk pressure, only replaceable data is evicted: drafts, copy job records, fetched
 // directories (fetched_eviction.go), the cache, environments, inputs of finished jobs, and
-// directories that a later attempt has replaced or a crashed service has left (crashed.go).
+// directories that a later attempt has replaced.
 
 const (
 	// cacheGrace is how long an unused bundle is retained while the disk's reserve is intact.
@@ -132,7 +132,6 @@ func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 		return false
 	})
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.isReplaced(e.path) && r.remove(e, causeReplaced) })
-	r.each(ctx, goal, func(e entry) bool { return r.removeCrashed(ctx, e) })
 }
 
 // each calls free for the finished jobs, the oldest first, until the goal is reached.

@@ -34,7 +34,6 @@ const (
 	causeFetched   cause = "fetched"   // space was needed, and the owner has downloaded the results
 	causeFull      cause = "full"      // space was needed; version 0.10.0 also removed results for it
 	causeReplaced  cause = "replaced"  // a later attempt received the files
-	causeCrashed   cause = "crashed"   // see Dirs.Crashed
 	causeOwner     cause = "owner"     // see Dirs.Delete
 	causeAdmin     cause = "admin"
 )
@@ -138,8 +137,6 @@ func (c cause) text() string {
 		return "it needed disk space and the owner had fetched all the results"
 	case causeReplaced:
 		return "a later attempt had got its files"
-	case causeCrashed:
-		return "it needed disk space and the service had crashed before its first request"
 	case causeOwner:
 		return "its owner ran rc files --delete"
 	case causeAdmin:

@@ -148,7 +148,6 @@ type state uint8
 
 const (
 	noResults     state = iota // the job wrote no file, or never started
-	crashed                    // see Dirs.Crashed
 	replaced                   // a later attempt has received the files
 	fetched                    // the owner has downloaded everything that the job wrote
 	restUnfetched              // only files outside --results have not been downloaded
@@ -171,8 +170,6 @@ func (d *Dirs) stateWith(e entry, o *origin, u usage) state {
 		return replaced
 	case mark != "" && mark == u.written.stamps:
 		return fetched
-	case o.Crashed != "" && o.Crashed == u.written.stamps:
-		return crashed
 	case u.selected.empty:
 		return restUnfetched
 	case mark != "" && mark == u.selected.stamps:
