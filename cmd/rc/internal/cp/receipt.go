@@ -2,6 +2,7 @@ package cp
 
 import (
 	"context"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -121,7 +122,7 @@ func (c Copier) SendReceipts(ctx context.Context) {
 		has := func(f files.File) bool { return copied.claim(f, present) }
 		receipts = append(receipts, copied.results.Receipts(copied.submitter, has)...)
 	}
-	files.OutboxOf(c.Config).Send(ctx, c.Client, receipts)
+	files.OutboxOf(c.Config).Send(ctx, c.Client, receipts, slices.Collect(maps.Keys(c.Downloads.byLocal)))
 }
 
 // present returns the number of local files for each version. No copy may be running.

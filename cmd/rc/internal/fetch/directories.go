@@ -16,6 +16,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/resultfs"
+	"rcd/internal/durable"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -62,9 +63,10 @@ func pullDirectory(ctx context.Context, owner *client.Client, dir wire.Unfetched
 	if err := makeMarked(here, name); err != nil {
 		return err
 	}
-	var missing []string
+	var missing, all []string
 	for e := range results.List(".") {
 		local := path.Join(name, string(e.Path))
+		all = append(all, filepath.Join(report.Directory, filepath.FromSlash(local)))
 		if _, err := here.Lstat(local); err != nil && e.Type != bundle.Dir {
 			missing = append(missing, local)
 		} else if e.Type != bundle.Dir {
@@ -95,6 +97,9 @@ func pullDirectory(ctx context.Context, owner *client.Client, dir wire.Unfetched
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "some files could not be copied"}
 	case !files.CountsAsFetch():
 		return nil
+	}
+	if err := durable.SyncFiles(all); err != nil { // the host may delete its copy at once
+		return err
 	}
 	return owner.ReportUnfetchedRead(ctx, dir, version)
 }

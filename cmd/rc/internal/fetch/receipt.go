@@ -14,18 +14,27 @@ func (t *transfer) sendReceipts(ctx context.Context) {
 	if t.fromRecord {
 		return
 	}
-	files.OutboxOf(t.cluster.Config).Send(ctx, t.owner, t.listing.Receipts(t.Submitter, t.localCopies()))
+	var local []string
+	localCopy := t.localCopies()
+	receipts := t.listing.Receipts(t.Submitter, func(f files.File) bool {
+		at := localCopy(f)
+		if at != "" {
+			local = append(local, t.to.absolute(at))
+		}
+		return at != ""
+	})
+	files.OutboxOf(t.cluster.Config).Send(ctx, t.owner, receipts, local)
 }
 
-// localCopies returns a function that reports whether the final contents of a listed file are on
-// this machine. An earlier fetch may have downloaded a file that this one did not request.
-func (t *transfer) localCopies() func(files.File) bool {
+// localCopies returns a function that returns the local path with the final contents of a listed
+// file, or "". An earlier fetch may have downloaded a file that this one did not request.
+func (t *transfer) localCopies() func(files.File) string {
 	type key struct{ job, path string }
 	requested := map[key]*result{}
 	for _, r := range t.results {
 		requested[key{r.JobID, r.Path}] = r
 	}
-	return func(f files.File) bool {
+	return func(f files.File) string {
 		r, wasRequested := requested[key{f.JobID, f.Path}]
 		if !wasRequested {
 			r = &result{File: f, name: f.Path}
@@ -33,12 +42,15 @@ func (t *transfer) localCopies() func(files.File) bool {
 				r.name = path.Join(f.JobID, f.Path)
 			}
 			if refusal(f.Path) == "" {
-				r.state, _ = t.locateCopy(r, t.trusts)
+				r.state, r.at = t.locateCopy(r, t.trusts)
 			}
 		}
 		isLocal := r.state == fetchplan.Present || r.state == fetchplan.Aside
 		// Another rank may have replaced the version that the caller asks about.
 		sameVersion := r.Bytes == f.Bytes && r.Modified.Equal(f.Modified)
-		return isLocal && sameVersion && t.hasEnded(r)
+		if !isLocal || !sameVersion || !t.hasEnded(r) {
+			return ""
+		}
+		return r.at
 	}
 }

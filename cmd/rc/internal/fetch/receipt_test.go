@@ -19,7 +19,7 @@ func TestOnlyFinalLocalCopiesCountForAReceipt(t *testing.T) {
 		var run *transfer
 		newMirror(t).start(1, "out/model", "weights").fetch(c.change, func(t *transfer) { run = t })
 		for _, r := range run.results {
-			if got := run.localCopies()(r.File); !r.Mode.IsDir() && got != c.want {
+			if got := run.localCopies()(r.File) != ""; !r.Mode.IsDir() && got != c.want {
 				t.Errorf("%s: %s counts: %t, want %t", name, r.Path, got, c.want)
 			}
 		}

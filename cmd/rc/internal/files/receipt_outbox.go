@@ -15,6 +15,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
+	"rcd/internal/durable"
 	"rcd/wire"
 )
 
@@ -54,9 +55,10 @@ type ReceiptCluster interface {
 func CountsAsFetch() bool { return os.Getenv("RC_JOB_ID") == "" }
 
 // Send delivers receipts, and stores the rest after the first one fails. It reports no error,
-// because the download has succeeded.
-func (o Outbox) Send(ctx context.Context, c ReceiptCluster, receipts []Receipt) {
-	if !CountsAsFetch() {
+// because the download has succeeded. local lists the downloaded files. They are flushed to disk
+// first, because a host may delete its copy at once.
+func (o Outbox) Send(ctx context.Context, c ReceiptCluster, receipts []Receipt, local []string) {
+	if len(receipts) == 0 || !CountsAsFetch() || durable.SyncFiles(local) != nil {
 		return
 	}
 	requests, ctx := errgroup.WithContext(ctx)

@@ -109,7 +109,7 @@ func TestAnUnansweredReceiptIsResentOnlyToItsJob(t *testing.T) {
 		"another job has this ID": {noLeader, written.Add(time.Hour), 0},
 	} {
 		outbox, cluster := Outbox{t.TempDir()}, &recorder{submitted: c.submitted, err: c.first}
-		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written}})
+		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written}}, nil)
 		outbox.Resend(t.Context(), cluster)
 		cluster.err = nil
 		outbox.Resend(t.Context(), cluster)
@@ -122,7 +122,7 @@ func TestAnUnansweredReceiptIsResentOnlyToItsJob(t *testing.T) {
 func TestAReceiptReachesAControllerThatCannotRecordIt(t *testing.T) {
 	for _, first := range []error{nil, context.Canceled} {
 		outbox, cluster := Outbox{dir: t.TempDir()}, &recorder{submitted: written, err: first, old: true}
-		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written, Request: wire.FetchedRequest{Download: model.DownloadFinal}}})
+		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written, Request: wire.FetchedRequest{Download: model.DownloadFinal}}}, nil)
 		cluster.err = nil
 		outbox.Resend(t.Context(), cluster)
 		if cluster.recorded != 1 {
@@ -134,7 +134,15 @@ func TestAReceiptReachesAControllerThatCannotRecordIt(t *testing.T) {
 func TestADownloadInsideAJobIsNoFetch(t *testing.T) {
 	t.Setenv("RC_JOB_ID", "j-2")
 	outbox, cluster := Outbox{dir: t.TempDir()}, &recorder{}
-	outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1"}})
+	outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1"}}, nil)
+	if cluster.recorded != 0 || !outbox.IsEmpty() {
+		t.Errorf("recorded %d receipts and kept %d, want none", cluster.recorded, len(outbox.entries()))
+	}
+}
+
+func TestADownloadThatCannotBeFlushedIsNoFetch(t *testing.T) {
+	outbox, cluster := Outbox{dir: t.TempDir()}, &recorder{}
+	outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1"}}, []string{t.TempDir() + "/gone"})
 	if cluster.recorded != 0 || !outbox.IsEmpty() {
 		t.Errorf("recorded %d receipts and kept %d, want none", cluster.recorded, len(outbox.entries()))
 	}
