@@ -67,7 +67,7 @@ func selectDirectories(all []workdir.Unfetched, order wire.UnfetchedOrder, clust
 	for _, u := range all {
 		dir := wire.HostDirectory{
 			Directory: u.Directory, Lease: u.Lease, Owner: u.Owner, Submitter: u.Submitter, Bytes: u.Size.Bytes,
-			AgeMS: time.Since(u.Ended).Milliseconds(), InUse: u.Needed, SetAside: u.SetAside,
+			AgeMS: time.Since(u.Ended).Milliseconds(), InUse: u.Needed, SetAside: u.SetAside, OnlyRest: u.OnlyRest,
 			OtherCluster: cmp.Or(u.Cluster, cluster) != cluster,
 		}
 		if dir.OtherCluster {

@@ -241,6 +241,9 @@ func (v *view) describeDirectory(host string, dir wire.HostDirectory) wire.Unfet
 	if dir.SetAside || !slices.ContainsFunc(ranks, ranLastThere) {
 		out.Kind = wire.UnfetchedEarlierAttempt
 	}
+	if dir.OnlyRest || out.Kind == wire.UnfetchedEarlierAttempt {
+		out.FetchFlag = "--unfetched"
+	}
 	out.Name, out.Array = job.Name, arrayIDOf(job)
 	out.InUse = out.InUse || slices.ContainsFunc(ranks, needsItsResults)
 	return out
@@ -272,6 +275,9 @@ func (v *view) lastCopiesFor(q unfetchedQuery) (all []*lastCopy) {
 		}
 		// SinceMS counts only uptime, so a jump of the clock cannot make results old enough to delete.
 		byJob[first].AgeSeconds = max(nowMS-kept.SinceMS, 0) / 1000
+		if saved := job.Work.Saved; saved != nil && saved.Bundle != nil && saved.Bundle.ID == kept.ID {
+			byJob[first].FetchFlag = "--saved"
+		}
 		bundles := job.Work.Bundles()
 		byJob[first].Bytes += bundles[slices.IndexFunc(bundles, func(b *model.Bundle) bool { return b.ID == kept.ID })].Bytes
 	}

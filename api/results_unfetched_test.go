@@ -114,7 +114,7 @@ func TestTheHistoryOnlyAddsDetailsToUnfetchedResults(t *testing.T) {
 		wantSame(t, n.unfetched("rc_ann", "").Results, []wire.UnfetchedResults{
 			{JobID: "j-90", Kind: wire.UnfetchedNotInHistory, Host: "box", LeaseID: "l-7", User: "ann", Bytes: 300},
 			{JobID: "j-1", Kind: wire.UnfetchedDirectory, Host: "box", LeaseID: "l-1", User: "ann", Name: "train", Array: "a-1", Bytes: 100, AgeSeconds: 5},
-			{JobID: "j-1", Kind: wire.UnfetchedEarlierAttempt, Host: "box", User: "ann", Name: "train", Array: "a-1", Bytes: 50},
+			{JobID: "j-1", Kind: wire.UnfetchedEarlierAttempt, Host: "box", User: "ann", Name: "train", Array: "a-1", Bytes: 50, FetchFlag: "--unfetched"},
 		})
 	})
 }

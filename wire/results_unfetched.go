@@ -51,6 +51,8 @@ type UnfetchedResults struct {
 	AgeSeconds int64 `json:"age_seconds"`
 	// InUse is set if an unfinished job or an upload needs the results, so they cannot be deleted.
 	InUse bool `json:"in_use,omitempty"`
+	// FetchFlag is the flag that rc fetch needs to download these results: "--unfetched" or "--saved".
+	FetchFlag string `json:"fetch_flag,omitempty"`
 }
 
 // Age returns the time since the job or the attempt ended.
@@ -133,6 +135,8 @@ type HostDirectory struct {
 	SetAside bool `cbor:"8,keyasint,omitempty"`
 	// OtherCluster is set if the host belonged to another cluster when the job ran.
 	OtherCluster bool `cbor:"9,keyasint,omitempty"`
+	// OnlyRest is set if all unfetched files are outside the job's result paths.
+	OnlyRest bool `cbor:"10,keyasint,omitempty"`
 }
 
 // UnfetchedFrame returns a frame of the response to an UnfetchedOrder.

@@ -29,7 +29,7 @@ type unfetchedFlags struct {
 
 // isEmptyArgument reports whether arg is what an unset variable leaves of "$ID", "$ID:" or --flag="$VALUE".
 func isEmptyArgument(arg string) bool {
-	return arg == "" || arg == ":" || strings.HasPrefix(arg, "--") && strings.HasSuffix(arg, "=")
+	return arg == "" || arg == ":" || (strings.HasPrefix(arg, "--") && strings.HasSuffix(arg, "="))
 }
 
 func (v *filesCmd) checkUnfetched(args []string) error {
@@ -144,10 +144,7 @@ func (v *filesCmd) summarizeUnfetched(a *app, list *wire.UnfetchedList) {
 	text := "found " + job.UnfetchedText(list.Results)
 	if v.User == "" && !v.AllUsers {
 		largest := list.Results[0]
-		text += ". " + textfmt.Step + "Download: rc fetch " + largest.JobID
-		if largest.Kind == wire.UnfetchedEarlierAttempt {
-			text += " --unfetched"
-		}
+		text += ". " + textfmt.Step + strings.TrimSpace("Download: rc fetch "+largest.JobID+" "+largest.FetchFlag)
 	}
 	a.logf("%s", text)
 }

@@ -105,3 +105,19 @@ func TestAnUnfinishedArrayLosesOnlyTheResultsOfItsFinishedMembers(t *testing.T) 
 	ann.awaitUnfetched("")
 	c.waitFiles(c.Agent, "j-*/model", 1)
 }
+
+func TestTheSuggestedDownloadsEmptyTheListOfUnfetchedResults(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	ann := c.colleague("ann")
+	id := ann.must("rc run --detach --results model -- sh -c 'seq 9 >model; " + bin.RC + " save; seq 99999 >model; seq 999 >log; exit 1'")
+	ann.must("! rc wait " + id)
+	for _, flag := range []string{"", " --unfetched", " --saved"} {
+		c.Eventually("the advice with the flag"+flag, func() error {
+			_, err := ann.try("rc files --unfetched 2>&1 | grep 'rc fetch " + id + flag + "$'")
+			return err
+		})
+		ann.must("rc fetch " + id + flag)
+	}
+	ann.awaitUnfetched("")
+}
