@@ -2,7 +2,9 @@ package cp
 
 import (
 	"context"
+	"io/fs"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
+	"rcd/internal/filename"
 	"rcd/wire"
 )
 
@@ -41,6 +44,7 @@ type finishedCopy struct {
 	submitter    string
 	sources      []string // clean paths or patterns, relative to the job's directory
 	followsLinks bool
+	keptAny      bool // the copy has skipped a file to keep a local one
 }
 
 // recorder returns the filecopy.Options.Delivered for a copy from a job. d may be nil.
@@ -95,7 +99,7 @@ func (f *fetcher) listResults(ctx context.Context, view *wire.JobView, o client.
 	if err != nil {
 		return // the job stays unfetched
 	}
-	copied := finishedCopy{results: results, submitter: o.Submitter, followsLinks: o.FollowLinks}
+	copied := finishedCopy{results: results, submitter: o.Submitter, followsLinks: o.FollowLinks, keptAny: result.Kept > 0}
 	sources, _ := storedNames(&view.Job, o)
 	for _, source := range sources {
 		copied.sources = append(copied.sources, path.Clean(source))
@@ -116,6 +120,7 @@ func isClearlyPartial(job *wire.Job, result filecopy.Result) bool {
 // SendReceipts tells the cluster about the jobs and ranks whose results are all among c.Downloads.
 // Call it after the command's last copy has ended, even with an error.
 func (c Copier) SendReceipts(ctx context.Context) {
+	c.Downloads.verify()
 	present := c.Downloads.present()
 	var receipts []files.Receipt
 	for _, copied := range c.Downloads.copies {
@@ -123,6 +128,29 @@ func (c Copier) SendReceipts(ctx context.Context) {
 		receipts = append(receipts, copied.results.Receipts(copied.submitter, has)...)
 	}
 	files.OutboxOf(c.Config).Send(ctx, c.Client, receipts, slices.Collect(maps.Keys(c.Downloads.byLocal)))
+}
+
+// verify drops the files that are not on disk, such as those of a failed copy. It also drops files that
+// share one name on a case-insensitive file system, because one has replaced the other. No copy may be
+// running.
+func (d *Downloads) verify() {
+	found := map[string]fs.FileInfo{}
+	spellings := map[string][]string{}
+	for local := range d.byLocal {
+		info, err := os.Lstat(local)
+		if err != nil {
+			delete(d.byLocal, local)
+			continue
+		}
+		folded := filename.Fold(local)
+		for _, other := range spellings[folded] {
+			if os.SameFile(info, found[other]) {
+				delete(d.byLocal, local)
+				delete(d.byLocal, other)
+			}
+		}
+		found[local], spellings[folded] = info, append(spellings[folded], local)
+	}
 }
 
 // present returns the number of local files for each version. No copy may be running.
@@ -143,7 +171,7 @@ func (c *finishedCopy) claim(f files.File, present map[deliveredFile]int) bool {
 	}
 	for top := f.Path; ; top = path.Dir(top) {
 		if slices.ContainsFunc(c.sources, func(source string) bool { return filecopy.Selects(source, top) }) {
-			if want.isLink && (c.followsLinks || top == f.Path) { // the copy has its target instead
+			if want.isLink && !c.keptAny && (c.followsLinks || top == f.Path) { // the copy has its target instead
 				return true
 			}
 			below := f.Path

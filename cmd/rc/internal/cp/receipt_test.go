@@ -1,6 +1,10 @@
 package cp
 
 import (
+	"errors"
+	"maps"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,5 +46,24 @@ func TestACopyCoversOnlyTheResultsThatItDelivered(t *testing.T) {
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%+v: the copy covers %q", c, got)
 		}
+	}
+}
+
+func TestOnlyFilesThatAreStillOnDiskCountAsDelivered(t *testing.T) {
+	t.Chdir(t.TempDir())
+	// The hard link stands for two spellings of one file on a case-insensitive file system.
+	if err := errors.Join(os.WriteFile("log", nil, 0o600), os.WriteFile("model", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Link("model", "Model"); err != nil && !os.IsExist(err) {
+		t.Fatal(err)
+	}
+	var downloads Downloads
+	for _, name := range []string{"log", "model", "Model", "failed/model"} {
+		downloads.recorder("j-1")(name, filecopy.Arrival{Path: name})
+	}
+	downloads.verify()
+	if got := slices.Collect(maps.Keys(downloads.byLocal)); !slices.Equal(got, []string{"log"}) {
+		t.Errorf("%q count as delivered, want only log", got)
 	}
 }
