@@ -27,7 +27,7 @@ type unfetchedFlags struct {
 	Yes       bool          `help:"Skip confirmation for --unfetched --delete."`
 }
 
-// isEmptyArgument reports whether arg is what an unset variable leaves of "$ID", "$ID:" or --flag="$VALUE".
+// isEmptyArgument reports whether arg looks like "$ID", "$ID:" or --flag="$VALUE" with the variable unset.
 func isEmptyArgument(arg string) bool {
 	return arg == "" || arg == ":" || (strings.HasPrefix(arg, "--") && strings.HasSuffix(arg, "="))
 }

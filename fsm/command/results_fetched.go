@@ -11,7 +11,7 @@ type ResultsFetched struct {
 	Job      uint64         `cbor:"1,keyasint"`
 	Download model.Download `cbor:"2,keyasint"`
 	Digest   string         `cbor:"3,keyasint"` // see model.Receipt
-	// Bundle, if set, is the ID of a stored bundle that the leader has found to have only downloaded
-	// files. Nothing else marks the stored final results as fetched.
+	// Bundle, if set, is the ID of a stored bundle whose files the leader has matched against the
+	// receipt. Stored final results count as fetched only through this field.
 	Bundle string `cbor:"4,keyasint,omitempty"`
 }

@@ -27,9 +27,8 @@ func (d *Dirs) checkPause(ctx context.Context, root string, j Job) error {
 	return ErrKept
 }
 
-// JustPaused returns the users for whose pause Prepare has refused a job within leastPause. Report
-// them along with Paused: the leader retries the job when it sees the pause end, so it must see even
-// the shortest pause, and must see it end after the refusal.
+// JustPaused returns the paused users who had a job refused in the last leastPause. Publish them
+// with Paused: the leader retries a job only when it sees the pause end after the refusal.
 func (d *Dirs) JustPaused() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -238,7 +238,7 @@ func (d *Dirs) isInTransit(e entry) bool {
 	if e.job == 0 { // set aside
 		return d.isPinned(e.path)
 	}
-	// The order of the checks is that in which the protection passes from one to the next.
+	// Check in the order in which a directory passes through these states, so that no change is missed.
 	if _, caching := d.caching.Load(e.job); caching || d.isPinned(e.path) || d.InUse(e.job) || d.Unacked(e.job) {
 		return true
 	}

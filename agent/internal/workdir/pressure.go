@@ -17,6 +17,8 @@ import (
 // directories that a later attempt has replaced.
 
 const (
+	// removalWait limits how long other cleanup, which can take minutes, delays the start of a job.
+	removalWait = 10 * time.Second
 	// cacheGrace is how long an unused bundle is retained while the disk's reserve is intact.
 	// Otherwise every job on a disk that stays 90% full would download all its files.
 	cacheGrace = time.Hour
@@ -243,19 +245,20 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r.nameLargest(ctx, w)
 }
 
-// relieveNow takes the steps of Relieve on root's disk if it is low, and waits for any removal in
-// progress. Paused counts replaceable data as free, so a job must not start before it is gone.
+// relieveNow takes the steps of Relieve on root's disk if it is low, and waits up to removalWait for a
+// removal in progress. Paused counts replaceable data as free, so a job should not start before it is
+// gone.
 func (d *Dirs) relieveNow(ctx context.Context, root string) error {
 	disk, err := d.disk(root)
 	if err != nil || !disk.IsLow() {
 		return nil // the caller reports a disk that it cannot use
 	}
-	unlock, err := d.lockRemoval(ctx)
-	if err != nil {
-		return err
+	waiting, cancel := context.WithTimeout(ctx, removalWait)
+	defer cancel()
+	if unlock, err := d.lockRemoval(waiting); err == nil {
+		defer unlock()
+		d.newRelief(ctx, disk).evict(ctx)
 	}
-	defer unlock()
-	d.newRelief(ctx, disk).evict(ctx)
 	return ctx.Err()
 }
 

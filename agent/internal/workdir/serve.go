@@ -45,7 +45,7 @@ func (d *Dirs) findPart(a Attempt, part model.LayerPart) (string, error) {
 	defer d.names.Unlock()
 	for _, root := range d.Roots() {
 		for _, e := range d.list(root) {
-			if numberOf(e.path) == a.Number && hasPart(e.path, a, part.Part) {
+			if numberOf(e.path) == a.Number && cmp.Or(a.dir, e.path) == e.path && hasPart(e.path, a, part.Part) {
 				return e.path, nil
 			}
 		}
@@ -101,14 +101,21 @@ func (o *partListing) moved() bool {
 // listingFor returns the listing for a request. Data requests use a cached listing if possible,
 // while index requests always rescan.
 func (d *Dirs) listingFor(ctx context.Context, read wire.ServedRead) (*partListing, error) {
-	key := fmt.Sprintf("%#v %q %q", read.Part, read.Only, read.Owner)
+	var dir string
+	if read.Unfetched {
+		var err error
+		if dir, read.Part, err = d.ownedPart(read); err != nil {
+			return nil, err
+		}
+	}
+	key := fmt.Sprintf("%#v %q %q %q", read.Part, read.Only, read.Owner, dir)
 	if cached, ok := d.listings.Load(key); ok {
 		if o := cached.(*partListing); o.version.Stamps == read.Version && !o.moved() {
 			return o, nil
 		}
 	}
 	table := d.Table()
-	o, err := d.listPart(ctx, Attempt{Cluster: table.Cluster, Generation: table.Generation, Owner: read.Owner}, read.Part, read.Only)
+	o, err := d.listPart(ctx, Attempt{Cluster: table.Cluster, Generation: table.Generation, Owner: read.Owner, dir: dir}, read.Part, read.Only)
 	if err != nil {
 		return nil, err
 	}
@@ -125,12 +132,6 @@ func (d *Dirs) listingFor(ctx context.Context, read wire.ServedRead) (*partListi
 // follows symlinks. Errors wrap ErrDeleted, ErrMoved, fs.ErrPermission or pack.ErrChanged, or come
 // from out, ctx or the disk.
 func (d *Dirs) ServePart(ctx context.Context, read wire.ServedRead, out io.Writer) error {
-	if read.Unfetched {
-		var err error
-		if read.Part, err = d.ownedPart(read); err != nil {
-			return err
-		}
-	}
 	o, err := d.listingFor(ctx, read)
 	if err != nil {
 		return err

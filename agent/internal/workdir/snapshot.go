@@ -30,6 +30,8 @@ type Attempt struct {
 	AnyOwner   bool   // skip the Owner check, because the caller ran the attempt itself
 	Generation uint64
 	Lease      uint64 // 0 means the latest attempt on this host
+
+	dir string // if set, findPart considers only this directory
 }
 
 // find returns an attempt's directory from either root, or ErrDeleted.

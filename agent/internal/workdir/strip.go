@@ -87,7 +87,7 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 		return last
 	}
 	o := readOrigin(e.path)
-	// The baseline is written at a job's start, and so reveals an origin that was lost or not updated.
+	// A baseline proves that the job started, even if its origin file is missing or outdated.
 	_, err := os.Lstat(originFile(e.path) + baselineSuffix)
 	started := err == nil
 	now := usage{total: sizeBelow(ctx, e.path), unstarted: o.Unstarted && !started, modified: e.modified}

@@ -76,9 +76,9 @@ func (d *Dirs) numbered(number uint64) (dirs []entry) {
 // leases, even after a restore.
 const firstMadeUpLease = 1_000_000_000_000_000
 
-// listedLease returns the lease by which users tell dir from the other directories with its job number.
-// That is the lease of its last attempt, unless another directory can have the same one: another cluster
-// issued it, none was recorded, or dir was set aside before the attempt started.
+// listedLease returns the ID that distinguishes dir from other directories of the same job. This is
+// normally its last attempt's lease. It is a hash of the path if that lease is missing, is another
+// cluster's, or never ran in dir.
 func (d *Dirs) listedLease(dir string) uint64 {
 	o := readOrigin(dir)
 	lease := o.runIn(dir).Lease
@@ -112,19 +112,18 @@ func (d *Dirs) findOwned(number, lease uint64, owner string) (string, error) {
 	return "", ErrDeleted
 }
 
-// ownedPart returns the part with all results in the directory that a read with Unfetched names.
-func (d *Dirs) ownedPart(read wire.ServedRead) (model.LayerPart, error) {
-	part := read.Part
-	dir, err := d.findOwned(part.Directory, part.Lease, read.Owner)
-	if err != nil {
-		return part, err
+// ownedPart returns the directory that a read with Unfetched names, and the part with all its results.
+func (d *Dirs) ownedPart(read wire.ServedRead) (dir string, part model.LayerPart, err error) {
+	part = read.Part
+	if dir, err = d.findOwned(part.Directory, part.Lease, read.Owner); err != nil {
+		return "", part, err
 	}
 	o := readOrigin(dir)
 	part.Lease, part.Results, part.Part = o.runIn(dir).Lease, o.resultPaths(), model.PartAll
 	if o.RestDeleted {
 		part.Part = model.PartPaths
 	}
-	return part, nil
+	return dir, part, nil
 }
 
 // MarkServedFetched records that the owner has downloaded the version order.Fetched through

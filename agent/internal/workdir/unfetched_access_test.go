@@ -106,3 +106,18 @@ func TestAnOrderThatFitsSeveralDirectoriesDeletesNone(t *testing.T) {
 	}
 	h.want("j-1 old")
 }
+
+func TestDirectoriesWithTheSameLeaseAreServedSeparately(t *testing.T) {
+	h := newHost(t, 100)
+	h.leaveDirectory("old-j-1-A", origin{Cluster: "c", Owner: "ann", Lease: 4})
+	h.leaveDirectory("j-1", origin{Cluster: "c", Owner: "ann", Lease: 4, Run: lastRun{Job: 1, Lease: 4}})
+	versions := map[string]bool{}
+	for _, u := range h.Unfetched(t.Context()) {
+		version, err := h.servedVersion("ann", u.Lease)
+		h.must(err)
+		versions[version] = true
+	}
+	if len(versions) != 2 {
+		t.Errorf("two directories are served as %d versions", len(versions))
+	}
+}

@@ -299,8 +299,8 @@ func (c Cluster) purgeLastCopies(ctx context.Context, q UnfetchedQuery, listed m
 	return nil
 }
 
-// remainingDirectories returns the jobs in the history of which list has a directory, and whether every
-// host has listed all. It ignores those in deleted, because a host may have begun to list earlier.
+// remainingDirectories returns the jobs in the history that still have a directory in list, and whether
+// every host's list is complete. It skips those in deleted, because a host's scan may predate the deletion.
 func remainingDirectories(list *wire.UnfetchedList, deleted []wire.UnfetchedResults) (jobs map[string]bool, complete bool) {
 	type directory struct{ job, host, lease string }
 	gone := map[directory]bool{}
