@@ -31,6 +31,9 @@ const (
 	Direct                 // any other path, URL or repository
 	Legacy                 // setup.py install, which records no origin
 	Unknown                // its dist-info is too damaged to tell
+	// Conda is a conda channel. Such a package is not private, but an index may have a stranger's
+	// package of that name, so it gives only a constraint.
+	Conda
 )
 
 // Package is an installed package.
@@ -41,6 +44,8 @@ type Package struct {
 	Dir      string // the source of a package that was installed from a directory
 	Requires []Requirement
 	Modules  []string // from top_level.txt, which only setuptools writes
+	// CondaName and CondaVersion identify the conda package that contains this one, if it is known.
+	CondaName, CondaVersion string
 
 	record string // path of the dist-info, egg-info or egg-link
 	damage error
@@ -49,8 +54,13 @@ type Package struct {
 // Requested reports whether the user is known to have installed the package by name. Only pip
 // records that: uv marks every package as requested.
 func (p *Package) Requested() bool {
-	installer, _ := readSmall(filepath.Join(p.record, "INSTALLER")) // the file is optional
-	return strings.TrimSpace(installer) == "pip" && localpath.Exists(filepath.Join(p.record, "REQUESTED"))
+	return installerOf(p.record) == "pip" && localpath.Exists(filepath.Join(p.record, "REQUESTED"))
+}
+
+// installerOf returns the tool that a dist-info names as its installer, or "".
+func installerOf(record string) string {
+	installer, _ := readSmall(filepath.Join(record, "INSTALLER")) // the file is optional
+	return strings.TrimSpace(installer)
 }
 
 // Portable reports whether the package's wheel installs on every platform.

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Environment is the contents of a virtual environment.
+// Environment is the contents of a virtual or conda environment.
 type Environment struct {
 	Packages []*Package // sorted by name, each name once
 	// SystemPackages is true if Python also imports the packages of its base installation, which
@@ -23,9 +23,9 @@ type Environment struct {
 // Read lists the packages of the environment in dir. Whatever it cannot read becomes a warning.
 func Read(dir string) Environment {
 	var env Environment
-	config, _ := readSmall(filepath.Join(dir, configFile)) // both settings have a default
+	config, _ := readSmall(filepath.Join(dir, configFile)) // conda has no such file
 	env.SystemPackages = regexp.MustCompile(`(?mi)^\s*include-system-site-packages\s*=\s*true`).MatchString(config)
-	site := sitePackages(dir, config)
+	site := sitePackages(dir)
 	if site == "" {
 		return env
 	}
@@ -34,11 +34,15 @@ func Read(dir string) Environment {
 		env.Warnings = append(env.Warnings, fmt.Sprintf("cannot list the local packages: %v", err))
 	}
 	byName := map[string]*Package{}
+	owners, isConda := condaOwners(dir, site), IsConda(dir)
 	buffer := make([]byte, 4096)
 	for _, entry := range entries {
 		p := readPackage(filepath.Join(site, entry.Name()), buffer)
 		if p == nil {
 			continue
+		}
+		if owner, listed := owners[entry.Name()]; listed || (isConda && installerOf(p.record) == "conda") {
+			p.setConda(owner)
 		}
 		if p.damage != nil {
 			env.Warnings = append(env.Warnings, fmt.Sprintf("%q is damaged (%v); delete it and reinstall the package", p.record, p.damage))
@@ -50,7 +54,8 @@ func Read(dir string) Environment {
 			pair := []*Package{p, other}
 			slices.SortStableFunc(pair, compareDuplicates)
 			p = pair[0]
-			if pair[1].damage == nil && p.damage == nil {
+			shippedTogether := p.CondaName != "" && p.CondaName == pair[1].CondaName
+			if pair[1].damage == nil && p.damage == nil && !shippedTogether {
 				env.Warnings = append(env.Warnings, fmt.Sprintf("%s is installed twice, so rc ignores %q; reinstall the package", p.Name, pair[1].record))
 			}
 		}
@@ -86,11 +91,8 @@ func compareDuplicates(a, b *Package) int {
 
 // sitePackages returns the directory with the packages, or "". An environment that was created again
 // with another Python still contains the old directory.
-func sitePackages(dir, config string) string {
-	version := ""
-	if m := regexp.MustCompile(`(?mi)^\s*version(?:_info)?\s*=\s*(3\.\d+)`).FindStringSubmatch(config); m != nil {
-		version = m[1]
-	}
+func sitePackages(dir string) string {
+	version := PythonVersion(dir)
 	candidates := []string{"lib/python" + version, "lib/python" + version + "t", "Lib"}
 	others, _ := os.ReadDir(filepath.Join(dir, "lib")) // for PyPy, or without a version
 	for _, other := range others {
@@ -101,6 +103,23 @@ func sitePackages(dir, config string) string {
 		if info, err := os.Stat(site); err == nil && info.IsDir() {
 			return site
 		}
+	}
+	return ""
+}
+
+// PythonVersion returns the minor Python version of an environment, such as 3.12, or "".
+func PythonVersion(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	config, _ := readSmall(filepath.Join(dir, configFile)) // conda has no such file
+	for _, c := range condaPackages(dir) {
+		if c.name == "python" {
+			config = "version = " + c.version
+		}
+	}
+	if m := regexp.MustCompile(`(?mi)^\s*version(?:_info)?\s*=\s*["']?(3\.\d+)`).FindStringSubmatch(config); m != nil {
+		return m[1]
 	}
 	return ""
 }

@@ -30,7 +30,7 @@ func tree(t testing.TB, files map[string]string) string {
 func summary(env Environment) string {
 	var lines []string
 	for _, p := range env.Packages {
-		line := fmt.Sprint(p.Name, " ", p.Version, " ", []string{"index", "editable", "direct", "legacy", "unknown"}[p.Origin], " ", filepath.ToSlash(p.Dir))
+		line := fmt.Sprint(p.Name, " ", p.Version, " ", []string{"index", "editable", "direct", "legacy", "unknown", "conda"}[p.Origin], " ", filepath.ToSlash(p.Dir))
 		for _, r := range p.Requires {
 			line += " >" + r.Name
 		}
