@@ -29,6 +29,7 @@ type againCmd struct {
 	setupFlags
 	resultsFlags
 	volumeFlag
+	changesFlag
 
 	Device string `short:"d" placeholder:"DEV" help:"Run on these devices (comma-separated) instead of the original selection."`
 	Select string `placeholder:"SEL" help:"Replace the original device selection with this label selector."`
@@ -188,6 +189,7 @@ func (v *againCmd) Run(a *app) error {
 	}
 	a.follow(func() *wire.Job { return r.Job })
 	r.Files, r.merge = v.Sync, v.Merge
+	r.IgnoreChanges = v.IgnoreChanges
 	if v.Notify != "" || v.NoNotify {
 		again.Changes.Notify = &r.notify
 	}

@@ -50,6 +50,11 @@ type endFlags struct {
 	Keep        time.Duration `placeholder:"D" help:"If the program fails, keep its GPUs reserved for this long, e.g. 15m."`
 }
 
+// changesFlag is the flag of the commands that rc refuses if the job would not read the user's files.
+type changesFlag struct {
+	IgnoreChanges bool `help:"Submit even if the job would read outdated files. rc remembers these changes and checks for new ones."`
+}
+
 type runCmd struct {
 	Device string `short:"d" placeholder:"DEV" help:"Devices to use, as HOST:NAME (comma-separated)."`
 	placementFlags
@@ -63,6 +68,7 @@ type runCmd struct {
 	projectFlags
 	jobFlags
 	resultsFlags
+	changesFlag
 	Interactive bool        `negatable:"" help:"Allocate a pseudo-terminal and forward keyboard input if rc runs in a terminal. Logs are still stored."`
 	Name        string      `placeholder:"NAME" help:"Job name, for display and filtering in job lists."`
 	Priority    priority    `default:"0" help:"Queue priority from -10 to 10; higher starts sooner."`
@@ -249,6 +255,7 @@ func (v *runCmd) Run(a *app) error {
 	a.follow(func() *wire.Job { return r.Job })
 	a.fetches, r.Mirror = v.Fetch, v.Mirror
 	r.MirrorHome = v.MirrorHome
+	r.IgnoreChanges = v.IgnoreChanges
 	r.LocalPackages, r.DeclinesPackages = v.LocalPackages, v.declinesPackages
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	r.Volumes, r.VolumeSources = v.volumes, v.sources

@@ -229,6 +229,9 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) er
 		if err := r.checkCwd(tree, o.Cwd); err != nil && !hasSources(o) {
 			return err
 		}
+		if err := r.checkChanges(nil); err != nil {
+			return err
+		}
 		if stores == 1 {
 			r.warnOfSentSecrets(tree.Listed(), o)
 			r.warnOfIgnoredPaths(tree.Listed(), o)

@@ -186,13 +186,7 @@ func (o origin) write(id string, submitted time.Time) {
 		return
 	}
 	_ = os.WriteFile(path, data, 0o600)
-	root := filepath.Dir(filepath.Dir(path))
-	days, _ := os.ReadDir(root)
-	for _, day := range days {
-		if info, err := day.Info(); err == nil && time.Since(info.ModTime()) > originRetention {
-			_ = os.RemoveAll(filepath.Join(root, day.Name()))
-		}
-	}
+	removeExpired(filepath.Dir(filepath.Dir(path)), originRetention)
 }
 
 // recordOrigin runs after a submit.

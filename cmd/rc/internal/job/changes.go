@@ -1,0 +1,127 @@
+package job
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/textfmt"
+)
+
+// This file refuses a job that would not read the files that the user expects, and remembers the
+// differences that the user has accepted with --ignore-changes.
+
+// CodeFilesDiffer is the code of that refusal.
+const CodeFilesDiffer = "files_differ"
+
+// ignoredRetention is how long a change stays ignored after the last submission that had it.
+const ignoredRetention = 90 * 24 * time.Hour
+
+// change is a difference between the user's files and those that the job would read.
+type change struct {
+	key     string   // identifies this exact difference; another edit of the same file gives another key
+	text    string   // what differs, as one sentence without a period
+	choices []string // "Label that says what it discards: command", the harmless one first
+}
+
+// addChanges records changes for the next call of checkChanges, so that one refusal lists the
+// findings of all checks. Submit calls checkChanges before it uploads or submits anything.
+func (r *Tracker) addChanges(changes []change) {
+	for _, c := range changes {
+		if !slices.ContainsFunc(r.changes, func(known change) bool { return known.key == c.key }) {
+			r.changes = append(r.changes, c)
+		}
+	}
+}
+
+// checkChanges adds changes to those found earlier, and returns one refusal for all that the user
+// has not ignored, in this submission or an earlier one.
+func (r *Tracker) checkChanges(changes []change) error {
+	r.addChanges(changes)
+	fresh := slices.DeleteFunc(slices.Clone(r.changes), r.wasIgnored)
+	if len(fresh) == 0 || r.IgnoreChanges {
+		return nil
+	}
+	var texts, harmless, others []string
+	for _, c := range fresh {
+		texts = append(texts, c.text)
+		for i, choice := range c.choices {
+			switch {
+			case slices.Contains(harmless, choice), slices.Contains(others, choice):
+			case i == 0:
+				harmless = append(harmless, choice)
+			default:
+				others = append(others, choice)
+			}
+		}
+	}
+	steps := slices.Concat(harmless, others, []string{"Submit anyway, and accept this from now on: add --ignore-changes"})
+	return &failure.State{Exit: failure.ExitUsage, Code: CodeFilesDiffer, Text: strings.Join(texts, "; ") + ". " + textfmt.Steps(steps...)}
+}
+
+// ignoredPath returns the empty file that marks a change as ignored, or "" without a cache. With a
+// file for each change, concurrent submissions need no lock. It is in the user's cache, where a
+// cloned project cannot supply it.
+func (r *Tracker) ignoredPath(c change) string {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return ""
+	}
+	name := sha256.Sum256(fmt.Appendf(nil, "%q", []string{r.Config.Pin.String(), r.projectDir(), c.key}))
+	return filepath.Join(cache, "rc", "ignored-changes", fmt.Sprintf("%x", name))
+}
+
+func (r *Tracker) wasIgnored(c change) bool {
+	_, err := os.Stat(r.ignoredPath(c))
+	return err == nil
+}
+
+// rememberChanges marks the changes of a successful submission as ignored, and deletes expired
+// marks. It names the new ones, because the user may have given the flag without seeing a refusal.
+func (r *Tracker) rememberChanges() {
+	var path string
+	for _, c := range r.changes {
+		if !r.wasIgnored(c) {
+			r.emit(Warning{Text: "ignoring this change: " + c.text})
+		}
+		path = r.ignoredPath(c)
+		if err := writeMark(path); err != nil {
+			r.emit(Warning{Text: "cannot remember the ignored changes, so the next job will be refused again: " + err.Error()})
+			return
+		}
+	}
+	if path != "" {
+		removeExpired(filepath.Dir(path), ignoredRetention)
+	}
+}
+
+// writeMark creates an empty file, or renews its modification time.
+func writeMark(path string) error {
+	if path == "" {
+		_, err := os.UserCacheDir()
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		return err
+	}
+	return os.Chtimes(path, time.Time{}, time.Now())
+}
+
+// removeExpired deletes the entries of a cache directory that have not changed within retention.
+// After an error, they stay until the next call.
+func removeExpired(dir string, retention time.Duration) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > retention {
+			_ = os.RemoveAll(filepath.Join(dir, entry.Name()))
+		}
+	}
+}
