@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/typed"
 	"rcd/model"
@@ -102,7 +103,7 @@ func (v *againCmd) check(a *app) error {
 	case shellLine(v.withEntrypoint(a.command)) != "":
 		return refuse(shellLine(v.withEntrypoint(a.command)))
 	}
-	return cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout), job.CheckLimit("--keep", v.Keep), job.CheckSync(v.Sync))
+	return cmp.Or(joboption.CheckLimit("--max-runtime", v.MaxRuntime), joboption.CheckLimit("--idle-timeout", v.IdleTimeout), joboption.CheckLimit("--keep", v.Keep), job.CheckSync(v.Sync))
 }
 
 // variables returns the variables that the flags set. It comes before the other checks, whose messages quote the

@@ -6,7 +6,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/wire"
 )
 
@@ -33,7 +33,7 @@ func (v *changeCmd) Run(a *app, c *client.Client) error {
 	if v.AtOnce < 0 {
 		return &failure.Usage{Text: "--at-once is negative; use a number of jobs, or 0 for no limit"}
 	}
-	if err := job.CheckLimit("--max-runtime", v.MaxRuntime); err != nil {
+	if err := joboption.CheckLimit("--max-runtime", v.MaxRuntime); err != nil {
 		return err
 	}
 	o.Submitter = human.FirstOf(v.As, a.conf.Submitter)

@@ -10,7 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/typedflag"
 	"rcd/model"
@@ -41,12 +41,12 @@ func (g *graceSignal) Decode(ctx *kong.DecodeContext) error {
 }
 
 // recipients is the flag --notify: names after an equals sign, separated by commas. Without a value, it
-// is job.NotifyMe.
+// is joboption.NotifyMe.
 type recipients string
 
 // Decode reads the value that is attached to the flag.
 func (r *recipients) Decode(ctx *kong.DecodeContext) error {
-	*r = job.NotifyMe
+	*r = joboption.NotifyMe
 	if token := ctx.Scan.Peek(); token.Type == kong.FlagValueToken {
 		word, _ := ctx.Scan.Pop().Value.(string)
 		if *r = recipients(strings.TrimPrefix(word, "=")); *r == "" {
@@ -108,7 +108,7 @@ type priority int
 // Decode reads the next argument even if it starts with a minus sign.
 func (p *priority) Decode(ctx *kong.DecodeContext) error {
 	word, _ := ctx.Scan.Pop().Value.(string)
-	n, err := job.ParsePriority(word)
+	n, err := joboption.ParsePriority(word)
 	*p = priority(n)
 	return err
 }

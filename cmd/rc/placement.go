@@ -10,6 +10,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/internal/textfmt"
 )
 
@@ -51,7 +52,7 @@ type amount int
 // Decode reads the number.
 func (n *amount) Decode(ctx *kong.DecodeContext) error {
 	word, _ := ctx.Scan.Pop().Value.(string)
-	number, err := job.ParseAmount(strings.TrimPrefix(word, "="))
+	number, err := joboption.ParseAmount(strings.TrimPrefix(word, "="))
 	*n = amount(number)
 	return err
 }
@@ -60,12 +61,12 @@ func (n *amount) Decode(ctx *kong.DecodeContext) error {
 type gpuCount int
 
 // noGPUs is --gpus 0.
-const noGPUs gpuCount = job.NoGPUs
+const noGPUs gpuCount = joboption.NoGPUs
 
 // Decode reads the number.
 func (n *gpuCount) Decode(ctx *kong.DecodeContext) error {
 	word, _ := ctx.Scan.Pop().Value.(string)
-	number, err := job.ParseGPUs(strings.TrimPrefix(word, "="))
+	number, err := joboption.ParseGPUs(strings.TrimPrefix(word, "="))
 	*n = gpuCount(number)
 	return err
 }
@@ -76,7 +77,7 @@ type memorySize int64
 // Decode reads the size.
 func (m *memorySize) Decode(ctx *kong.DecodeContext) error {
 	word, _ := ctx.Scan.Pop().Value.(string)
-	bytes, err := job.ParseMemory(strings.TrimPrefix(word, "="))
+	bytes, err := joboption.ParseMemory(strings.TrimPrefix(word, "="))
 	*m = memorySize(bytes)
 	return err
 }

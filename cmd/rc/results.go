@@ -7,6 +7,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/textfmt"
 	"rcd/wire"
@@ -44,7 +45,7 @@ func (v *runCmd) parseResults() (err error) {
 	case v.Fetch && v.Sync == "" && v.Results == nil && v.From == nil:
 		return refuse(fetchNeedsFiles)
 	}
-	if v.Results, err = job.ResultPaths("--results", v.Results); err != nil {
+	if v.Results, err = joboption.ResultPaths("--results", v.Results); err != nil {
 		return err
 	}
 	v.From, err = job.SourceIDs("--from", v.From)
@@ -53,7 +54,7 @@ func (v *runCmd) parseResults() (err error) {
 
 // changeResults adds the flags about results to the changes of rc again. An empty value removes an option.
 func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
-	if c.Results, err = job.Replacement("--results", v.Results, job.ResultPaths); err != nil {
+	if c.Results, err = job.Replacement("--results", v.Results, joboption.ResultPaths); err != nil {
 		return err
 	}
 	if c.From, err = job.Replacement("--from", v.From, job.SourceIDs); err != nil {

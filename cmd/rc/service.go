@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -37,7 +38,7 @@ type serviceChangeCmd struct {
 }
 
 func (v *serviceChangeCmd) Run(a *app, c *client.Client) error {
-	if err := cmp.Or(checkServiceNames(v.Service), job.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
+	if err := cmp.Or(checkServiceNames(v.Service), joboption.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
 		return err
 	}
 	o := client.ServiceChanges{

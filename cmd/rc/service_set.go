@@ -8,6 +8,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
 )
@@ -88,7 +89,7 @@ func (a *app) checkServiceFlags() error {
 }
 
 func (v *serviceSetCmd) check(a *app) error {
-	if err := cmp.Or(a.checkServiceFlags(), checkServiceNames(v.Service), job.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
+	if err := cmp.Or(a.checkServiceFlags(), checkServiceNames(v.Service), joboption.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
 		return err
 	}
 	emptyShare := a.given("share") && len(v.Share) == 0

@@ -22,7 +22,7 @@ var layers = map[string]int{
 	"internal/login": 3, "internal/signin": 3, "internal/oldtext": 3, "internal/adminkey": 3, "fsm": 3, "session": 3, "relay": 3, "agent/shim": 3, "agent/script": 3, "agent/gpu": 3, "agent/state": 3, "agent/tunnel": 3, "cmd/rcd/internal/cuda": 3,
 	"cmd/rc/internal/human": 2, "cmd/rc/internal/volumestate": 2, "internal/mux": 2, "internal/dial": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2, "agent/internal/peruser": 2,
 	"api/internal/catalog": 2, "internal/gpumodel": 1,
-	"cmd/rc/internal/cp": 8, "cmd/rc/internal/volumeentry": 6, "cmd/rc/internal/realpath": 0,
+	"cmd/rc/internal/joboption": 6, "cmd/rc/internal/cp": 8, "cmd/rc/internal/volumeentry": 6, "cmd/rc/internal/realpath": 0,
 	"internal/nospace": 0, "internal/packagelist": 0, "cmd/rc/internal/localpath": 0, "cmd/rc/internal/venv": 1, "cmd/rc/internal/python": 3,
 	"cmd/rc/internal/localchanges": 3, "internal/manifest": 1,
 	"model": 1, "model/selector": 1, "internal/compress": 1,

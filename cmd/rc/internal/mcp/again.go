@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/wire"
@@ -64,7 +65,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 		c.Command = []string{"bash", "-c", in.Command}
 	}
 	limit, err := timeArg("max_runtime", in.MaxRuntime)
-	if err := cmp.Or(err, job.CheckLimit("max_runtime", limit)); err != nil {
+	if err := cmp.Or(err, joboption.CheckLimit("max_runtime", limit)); err != nil {
 		return nil, err
 	}
 	if limit != 0 {

@@ -8,6 +8,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/wire"
 )
 
@@ -25,7 +26,7 @@ type ChangeArgs struct {
 // Change changes a queued job or array.
 func (t *Tools) Change(ctx context.Context, in ChangeArgs, _ func(string)) (*Answer, error) {
 	limit, err := timeArg("max_runtime", in.MaxRuntime)
-	if err := cmp.Or(err, job.CheckLimit("max_runtime", limit)); err != nil {
+	if err := cmp.Or(err, joboption.CheckLimit("max_runtime", limit)); err != nil {
 		return nil, err
 	}
 	o := client.ChangeOptions{Submitter: t.conf.Submitter, Priority: in.Priority, Name: in.Name, NoResults: in.NoResults, StopWaiting: in.StopWaiting, AtOnce: in.AtOnce}
@@ -55,7 +56,7 @@ type ExtendArgs struct {
 // Extend adds time to the limit of a job or a hold.
 func (t *Tools) Extend(ctx context.Context, in ExtendArgs, _ func(string)) (*Answer, error) {
 	by, err := timeArg("by", in.By)
-	if err := cmp.Or(err, job.CheckLimit("by", by)); err != nil {
+	if err := cmp.Or(err, joboption.CheckLimit("by", by)); err != nil {
 		return nil, err
 	}
 	extended, text, err := t.cluster(nil).Extend(ctx, in.Job, t.conf.Submitter, func(j *wire.Job) (time.Duration, error) {

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/table"
 	"rcd/internal/textfmt"
 	"rcd/wire"
@@ -225,7 +226,7 @@ func (p PlaceArgs) memory() (int64, error) {
 	if p.Mem == "" {
 		return 0, nil
 	}
-	bytes, err := job.ParseMemory(p.Mem)
+	bytes, err := joboption.ParseMemory(p.Mem)
 	if err != nil {
 		return 0, &failure.Usage{Text: "mem: " + err.Error()}
 	}
@@ -260,7 +261,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		}
 	} else {
 		place := p.placement(in.PlaceArgs)
-		if err := cmp.Or(place.Complete(), job.CheckLimit("max_runtime", p.MaxRuntime)); err != nil {
+		if err := cmp.Or(place.Complete(), joboption.CheckLimit("max_runtime", p.MaxRuntime)); err != nil {
 			return nil, err
 		}
 		r := t.cluster(&n).Track(ctx, t.conf.Submitter)

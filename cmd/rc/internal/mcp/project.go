@@ -8,6 +8,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -58,7 +59,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 		return nil, &failure.Usage{Text: "local_packages requires a project directory; add the argument sync"}
 	}
 	if in.NoGPU {
-		p.GPUs = job.NoGPUs
+		p.GPUs = joboption.NoGPUs
 	}
 	for key, given := range map[string]bool{"requeue": in.Requeue != nil, "preemptible": in.Preemptible != nil, "keep": in.Keep != "", "fetch": in.Fetch != nil, "mirror": in.Mirror != nil} {
 		if given {
@@ -81,7 +82,7 @@ func (p *plan) placement(in PlaceArgs) job.Placement {
 	place := in.placement()
 	place.Select, place.Count, place.Image = p.Select, p.Count, p.Image
 	if in.GPUs == 0 && !in.NoGPU {
-		place.GPUs, place.NoGPU = max(p.GPUs, 0), p.GPUs == job.NoGPUs
+		place.GPUs, place.NoGPU = max(p.GPUs, 0), p.GPUs == joboption.NoGPUs
 	}
 	return place
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 )
 
 // EndArgs are the arguments of run and again for what happens when a job is stopped or fails.
@@ -26,7 +26,7 @@ func (e EndArgs) changeEnd(o client.AgainOptions) (client.AgainOptions, error) {
 		err = nil
 	}
 	o.Keep = &keep
-	return o, cmp.Or(err, job.CheckLimit("keep", keep))
+	return o, cmp.Or(err, joboption.CheckLimit("keep", keep))
 }
 
 // withEnd returns a request with the arguments.

@@ -6,6 +6,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -19,7 +20,7 @@ type ResultOptions struct {
 
 // withResults returns a request with the arguments.
 func (in ResultOptions) withResults(o client.SubmitOptions) (client.SubmitOptions, error) {
-	paths, badPath := job.ResultPaths("results", in.Results)
+	paths, badPath := joboption.ResultPaths("results", in.Results)
 	from, badID := job.SourceIDs("from", in.From)
 	o.Results, o.From, o.NoResults = paths, from, in.NoResults != nil && *in.NoResults
 	return o, cmp.Or(badPath, badID)
@@ -27,7 +28,7 @@ func (in ResultOptions) withResults(o client.SubmitOptions) (client.SubmitOption
 
 // changeResults returns changes of a job with the arguments that are given. An empty list removes an option.
 func (in ResultOptions) changeResults(o client.AgainOptions) (client.AgainOptions, error) {
-	paths, badPath := job.Replacement("results", in.Results, job.ResultPaths)
+	paths, badPath := job.Replacement("results", in.Results, joboption.ResultPaths)
 	from, badID := job.Replacement("from", in.From, job.SourceIDs)
 	o.Results, o.From, o.NoResults = paths, from, in.NoResults
 	return o, cmp.Or(badPath, badID)

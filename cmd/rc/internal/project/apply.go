@@ -13,7 +13,7 @@ import (
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/jobtoken"
@@ -81,7 +81,7 @@ func (r *Request) Apply(conf config.Config) (report *Report, warnings []string, 
 		m.implyByMirror()
 	}
 	if r.LocalPackages && r.Sync != "" {
-		r.Setup = job.SetupForPackages(r.Setup, r.Image)
+		r.Setup = joboption.SetupForPackages(r.Setup, r.Image)
 	}
 	if err == nil {
 		err = m.mergeVolumes(conf)

@@ -3,7 +3,7 @@ package project
 import (
 	"slices"
 
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/model"
 	"rcd/model/selector"
 )
@@ -45,7 +45,7 @@ func traitsOf(o option, values *Options) []trait {
 	switch {
 	case o.show(values) == "":
 		return nil
-	case o.key == keyGPUs && values.GPUs == job.NoGPUs:
+	case o.key == keyGPUs && values.GPUs == joboption.NoGPUs:
 		return []trait{keyGPUs, noGPU}
 	case o.key == keyHosts && values.Hosts > 1:
 		return []trait{keyHosts, manyHosts}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/model/selector"
@@ -26,7 +26,7 @@ type Options struct {
 	Mirror      bool
 	MirrorHome  bool
 	EnvFiles    []string
-	GPUs        int // or job.NoGPUs
+	GPUs        int // or joboption.NoGPUs
 	Count       int
 	Select      string
 	Memory      int64 // bytes
@@ -90,12 +90,12 @@ var options = []option{
 	single(keyMirror, func(o *Options) *bool { return &o.Mirror }, typed.Bool, strconv.FormatBool),
 	single(keyHome, func(o *Options) *bool { return &o.MirrorHome }, typed.Bool, strconv.FormatBool),
 	several(keyEnvFile, func(o *Options) *[]string { return &o.EnvFiles }, parseLocalPath),
-	single(keyGPUs, func(o *Options) *int { return &o.GPUs }, job.ParseGPUs, func(n int) string { return strconv.Itoa(max(n, 0)) }),
-	single(keyCount, func(o *Options) *int { return &o.Count }, job.ParseAmount, strconv.Itoa),
+	single(keyGPUs, func(o *Options) *int { return &o.GPUs }, joboption.ParseGPUs, func(n int) string { return strconv.Itoa(max(n, 0)) }),
+	single(keyCount, func(o *Options) *int { return &o.Count }, joboption.ParseAmount, strconv.Itoa),
 	joined(keySelect, func(o *Options) *string { return &o.Select }, parseSelector),
-	single("mem", func(o *Options) *int64 { return &o.Memory }, job.ParseMemory, model.FormatMemory),
-	single("cpus", func(o *Options) *int { return &o.CPUs }, job.ParseAmount, strconv.Itoa),
-	single(keyHosts, func(o *Options) *int { return &o.Hosts }, job.ParseAmount, strconv.Itoa),
+	single("mem", func(o *Options) *int64 { return &o.Memory }, joboption.ParseMemory, model.FormatMemory),
+	single("cpus", func(o *Options) *int { return &o.CPUs }, joboption.ParseAmount, strconv.Itoa),
+	single(keyHosts, func(o *Options) *int { return &o.Hosts }, joboption.ParseAmount, strconv.Itoa),
 	single(keyImage, func(o *Options) *string { return &o.Image }, parseImage, asText),
 	single(keyPull, func(o *Options) *string { return &o.Pull }, parsePull, asText),
 	single(keyRuntime, func(o *Options) *time.Duration { return &o.MaxRuntime }, parseLimit, model.FormatDuration),
@@ -214,7 +214,7 @@ func parseLocalPath(text string) (string, error) {
 }
 
 func parseResult(text string) (string, error) {
-	paths, err := job.ResultPaths("", []string{text})
+	paths, err := joboption.ResultPaths("", []string{text})
 	if err != nil {
 		return "", errors.New(strings.TrimPrefix(failure.Of(err).Message, ": "))
 	}
@@ -240,7 +240,7 @@ func parsePull(text string) (string, error) {
 
 func parseLimit(text string) (time.Duration, error) {
 	limit, err := typed.Duration(text)
-	if err == nil && job.CheckLimit("", limit) != nil {
+	if err == nil && joboption.CheckLimit("", limit) != nil {
 		err = errors.New("must be at least 1s, or 0 for none")
 	}
 	return limit, err
@@ -255,7 +255,7 @@ func parseRetries(text string) (int, error) {
 }
 
 func parsePriority(text string) (int, error) {
-	priority, err := job.ParsePriority(text)
+	priority, err := joboption.ParsePriority(text)
 	return priority, cmp.Or(err, model.CheckPriority(priority))
 }
 
@@ -271,7 +271,7 @@ func parseGraceSignal(text string) (string, error) {
 // parseNotify reads true as the flag without a value.
 func parseNotify(text string) (string, error) {
 	if on, ok := asSwitch(text); ok {
-		return valueIf(on, job.NotifyMe), nil
+		return valueIf(on, joboption.NotifyMe), nil
 	}
 	return text, nil
 }

@@ -15,7 +15,7 @@ import (
 	"unicode/utf16"
 
 	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/internal/jobtoken"
 	"rcd/internal/login"
 	"rcd/internal/yamlconf"
@@ -411,7 +411,7 @@ func TestTheJobStartsInTheCopyOfTheCurrentDirectory(t *testing.T) {
 		{Request{Dir: "a", Cwd: "b"}, "TOP a/b [a/out]"},
 		{Request{Dir: "a", Cwd: "/data"}, "TOP /data [a/out]"},
 		{Request{Dir: "a", Cwd: "image:"}, "TOP image: [a/out]"},
-		{Request{Dir: "a", Options: Options{Results: []string{".", "../top", "/data"}, GPUs: job.NoGPUs}}, "TOP a [. top /data]"},
+		{Request{Dir: "a", Options: Options{Results: []string{".", "../top", "/data"}, GPUs: joboption.NoGPUs}}, "TOP a [. top /data]"},
 		{Request{Dir: "a", Options: Options{Sync: "."}}, ".  [out]"},
 		{Request{Dir: "a", Zero: []string{"sync"}}, "  [out]"},
 		{Request{Dir: "a", Profile: "src"}, "TOP/src  [out]"},

@@ -7,6 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/model"
 )
 
@@ -27,7 +28,7 @@ func readResultsRequest(s *sbatchSettings) (q resultsRequest) {
 	for _, o := range s.list {
 		switch o.long {
 		case "results":
-			paths, err := job.ResultPaths(o.String(), []string{o.value})
+			paths, err := joboption.ResultPaths(o.String(), []string{o.value})
 			q.paths = append(q.paths, paths...)
 			if err != nil {
 				s.problems = append(s.problems, errors.New(failure.Of(err).Message))

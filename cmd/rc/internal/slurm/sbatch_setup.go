@@ -9,6 +9,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/model"
 )
@@ -17,7 +18,7 @@ import (
 func (r *submission) setSetup(s *sbatchSettings) {
 	r.setup, r.rebuild = model.CleanSetup(s.text("setup")), s.has("rebuild")
 	if s.has("local-packages") {
-		r.setup = job.SetupForPackages(r.setup, "")
+		r.setup = joboption.SetupForPackages(r.setup, "")
 	}
 	switch {
 	case s.has("local-packages") && !s.has("sync"):
