@@ -18,7 +18,8 @@ import (
 	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/joboption"
+	"rcd/cmd/rc/internal/submit"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -129,7 +130,7 @@ func (v *runCmd) check() error {
 			return err
 		}
 	}
-	if err := cmp.Or(job.CheckLimit("--max-runtime", v.MaxRuntime), job.CheckLimit("--idle-timeout", v.IdleTimeout), job.CheckLimit("--keep", v.Keep)); err != nil {
+	if err := cmp.Or(joboption.CheckLimit("--max-runtime", v.MaxRuntime), joboption.CheckLimit("--idle-timeout", v.IdleTimeout), joboption.CheckLimit("--keep", v.Keep)); err != nil {
 		return err
 	}
 	if _, err := model.DetachTimeout(v.DetachTimeout); err != nil {
@@ -468,7 +469,7 @@ func (r *runner) detach(next string) error {
 
 // runner is a tracker with the stdin, stdout and terminal of rc.
 type runner struct {
-	*job.Tracker
+	submit.Tracker
 	app         *app
 	meter       *meter   // prints the progress of --sync; nil without it
 	notify      []string // names to notify of the job
@@ -482,7 +483,7 @@ type runner struct {
 
 // cluster returns the access to jobs through c, and prints its events.
 func (a *app) cluster(c *client.Client) job.Cluster {
-	return job.Cluster{Client: c, Config: a.conf, Now: a.now, ProjectVolumes: project.DefaultVolumes, StateCache: &a.volumeState, ChangedPaths: files.ChangedPaths, CheckOutputs: fetch.CheckOutputs, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
+	return job.Cluster{Client: c, Config: a.conf, Now: a.now, StateCache: &a.volumeState, ChangedPaths: files.ChangedPaths, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
 		if _, assigned := e.(job.Assigned); assigned {
 			if m, copying := a.stderr.(*meter); copying {
 				m.restart() // the wait in the queue is not a part of the copy
@@ -540,7 +541,7 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 
 // runner returns a runner for the submitter in as, or that of the configuration.
 func (a *app) runner(c *client.Client, as string) *runner {
-	tracker := a.cluster(c).Track(a.ctx, human.FirstOf(as, a.conf.Submitter))
+	tracker := submit.New(a.ctx, a.cluster(c), human.FirstOf(as, a.conf.Submitter))
 	tracker.VariableFiles = a.variableFiles
 	return &runner{Tracker: tracker, app: a}
 }

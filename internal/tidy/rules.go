@@ -8,11 +8,11 @@ const maxLines = 800
 // layers contains the layer of each package. A package and its tests import only from lower layers.
 // Every package must be listed here or in beside.
 var layers = map[string]int{
-	"cmd/rcd": 10, "cmd/rc": 10, "agent/internal/rcd-shim": 10,
-	"cmd/rc/internal/mcp": 9, "cmd/rc/internal/volume": 9, "cmd/rc/internal/slurm": 9, "cmd/rcd/internal/setup": 9,
-	"controller": 8, "cmd/rc/internal/project": 8, "cmd/rc/internal/fetch": 8, "cmd/rc/internal/diff": 8, "cmd/rc/internal/diagnosis": 8, "cmd/rcd/internal/firstformat": 8,
+	"cmd/rcd": 10, "cmd/rc": 12, "agent/internal/rcd-shim": 10,
+	"cmd/rc/internal/mcp": 11, "cmd/rc/internal/volume": 10, "cmd/rc/internal/slurm": 11, "cmd/rcd/internal/setup": 9,
+	"controller": 8, "cmd/rc/internal/project": 7, "cmd/rc/internal/fetch": 9, "cmd/rc/internal/diff": 9, "cmd/rc/internal/diagnosis": 9, "cmd/rcd/internal/firstformat": 8,
 	"controller/internal/webhook": 7, "controller/internal/idtoken": 7, "controller/internal/copying": 7, "controller/offline": 7, "cmd/rcd/internal/dev": 7, "cmd/rcd/internal/doctor": 7,
-	"cmd/rc/internal/mirror": 4, "cmd/rc/internal/fetchplan": 5, "cmd/rc/internal/job": 7, "cmd/rc/internal/forward": 7, "cmd/rc/internal/files": 7, "cmd/rc/internal/array": 7,
+	"cmd/rc/internal/mirror": 4, "cmd/rc/internal/fetchplan": 5, "cmd/rc/internal/job": 8, "cmd/rc/internal/forward": 7, "cmd/rc/internal/files": 7, "cmd/rc/internal/array": 7,
 	"cmd/rc/internal/slurm/runner": 6, "cmd/rc/internal/admin": 6, "cmd/rc/internal/debug": 6, "cmd/rc/internal/ui": 6,
 	"api": 6, "agent": 6, "web": 6, "cmd/rc/internal/ssh": 7, "cmd/rc/internal/describe": 6, "cmd/rc/internal/config": 6,
 	"api/internal/peer": 5, "cmd/rc/internal/failure": 5, "cmd/rc/internal/table": 5, "cmd/rc/internal/help": 5,
@@ -22,7 +22,7 @@ var layers = map[string]int{
 	"internal/login": 3, "internal/signin": 3, "internal/oldtext": 3, "internal/adminkey": 3, "fsm": 3, "session": 3, "relay": 3, "agent/shim": 3, "agent/script": 3, "agent/gpu": 3, "agent/state": 3, "agent/tunnel": 3, "cmd/rcd/internal/cuda": 3,
 	"cmd/rc/internal/human": 2, "cmd/rc/internal/volumestate": 2, "internal/mux": 2, "internal/dial": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2, "agent/internal/peruser": 2,
 	"api/internal/catalog": 2, "internal/gpumodel": 1,
-	"cmd/rc/internal/joboption": 6, "cmd/rc/internal/cp": 8, "cmd/rc/internal/volumeentry": 6, "cmd/rc/internal/realpath": 0,
+	"cmd/rc/internal/submit": 10, "cmd/rc/internal/joboption": 6, "cmd/rc/internal/cp": 9, "cmd/rc/internal/volumeentry": 6, "cmd/rc/internal/realpath": 0,
 	"internal/nospace": 0, "internal/packagelist": 0, "cmd/rc/internal/localpath": 0, "cmd/rc/internal/venv": 1, "cmd/rc/internal/python": 3,
 	"cmd/rc/internal/localchanges": 3, "internal/manifest": 1,
 	"model": 1, "model/selector": 1, "internal/compress": 1,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/project"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -40,8 +41,8 @@ func (c Finder) format(ctx context.Context, r *report, root string, d Diagnosis,
 
 func (c Finder) writableAdvice(root string, v model.Volume) string {
 	problem := fmt.Sprintf("the job tried to write to volume %q, which is read-only. ", v.Path)
-	if c.ProjectVolumes != nil && root != "" {
-		defaults, _, _ := c.ProjectVolumes(c.Config, root) // an invalid file only affects which advice is given
+	if root != "" {
+		defaults, _, _ := project.DefaultVolumes(c.Config, root) // an invalid file only affects which advice is given
 		if entry, _ := defaults.At(v.Path); entry.Path == v.Path && entry.Mode == model.VolumeReadOnly {
 			return problem + textfmt.Step + "Make it writable: rc volume add " + c.MountPointWord(root, v) + " --rw"
 		}

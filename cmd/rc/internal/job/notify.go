@@ -1,9 +1,10 @@
 package job
 
-import "strings"
+import (
+	"strings"
 
-// NotifyMe is the name in --notify for the submitter.
-const NotifyMe = "me"
+	"rcd/cmd/rc/internal/joboption"
+)
 
 // Notified returns the names in a value of --notify. RC_NOTIFY is the name of the submitter in the chat, if it
 // is another one.
@@ -13,7 +14,7 @@ func (r *Tracker) Notified(list string) ([]string, error) {
 	}
 	names := strings.Split(list, ",")
 	for i, name := range names {
-		if names[i] = strings.TrimSpace(name); names[i] != NotifyMe {
+		if names[i] = strings.TrimSpace(name); names[i] != joboption.NotifyMe {
 			continue
 		}
 		if names[i] = r.Config.Env("RC_NOTIFY"); names[i] == "" {

@@ -16,33 +16,13 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/overload"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
-
-// ResultPaths validates, cleans and deduplicates paths for SubmitOptions.Results. flag is used in
-// error messages.
-func ResultPaths(flag string, values []string) (paths []string, err error) {
-	for _, value := range values {
-		clean, err := model.CleanResultPath(filepath.ToSlash(value))
-		if err != nil {
-			return nil, &failure.Usage{Text: flag + ": " + err.Error()}
-		}
-		if strings.ContainsAny(clean, "*?") { // it would match nothing, and the job would store nothing
-			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is a pattern; name a file, or the directory that contains the files", flag, value)}
-		}
-		if value == "~" || strings.HasPrefix(value, "~/") { // use ./~ for a directory named ~
-			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is in the home directory, but results must be in the job's directory; use a relative path such as out, and let the job write there", flag, value)}
-		}
-		if !slices.Contains(paths, clean) {
-			paths = append(paths, clean)
-		}
-	}
-	return paths, nil
-}
 
 // SourceIDs parses comma-separated ID or ID:PATH values for SubmitOptions.From. An empty value is
 // an error, because it usually comes from a failed submission in a script.
@@ -53,7 +33,7 @@ func SourceIDs(flag string, values []string) ([]string, error) {
 	}
 	for i, source := range ids {
 		if id, typed, narrowed := strings.Cut(source, ":"); narrowed {
-			paths, err := ResultPaths(flag, []string{typed})
+			paths, err := joboption.ResultPaths(flag, []string{typed})
 			if err != nil {
 				return nil, err
 			}

@@ -12,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -36,10 +37,7 @@ func (c Cluster) Advisor(ctx context.Context, o client.SubmitOptions) mirror.Adv
 }
 
 func (c Cluster) defaultMountPoints(root string) []string {
-	if c.ProjectVolumes == nil {
-		return nil
-	}
-	all, _, _ := c.ProjectVolumes(c.Config, root) // rc volume add reports an invalid file
+	all, _, _ := project.DefaultVolumes(c.Config, root) // rc volume add reports an invalid file
 	return volumeentry.MountPoints(all)
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/realpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
@@ -47,11 +47,23 @@ func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
 		_, _ = fmt.Fprintf(w, `{"name": "ann", "leader": "c1", "cluster_id": %q}`, id)
 	})
 	p.cluster.Events = func(e Event) { p.warnings = append(p.warnings, fmt.Sprint(e)) }
-	p.cluster.ProjectVolumes = func(config.Config, string) (model.Volumes, volumeentry.Sources, error) {
-		all, sources := p.list(p.entries...)
-		return all, sources, nil
-	}
+	writeVolumes(t, p.root, entries...)
 	return p
+}
+
+// writeVolumes writes a .rc.yaml whose defaults have these volumes.
+func writeVolumes(t *testing.T, root string, entries ...string) {
+	t.Helper()
+	text := "defaults:\n  sync: .\n"
+	if len(entries) > 0 {
+		text += "  volume:\n"
+	}
+	for _, entry := range entries {
+		text += fmt.Sprintf("    - %q\n", entry)
+	}
+	if err := os.WriteFile(filepath.Join(root, project.FileName), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func parseEntry(t *testing.T, text string) model.Volume {
@@ -104,6 +116,7 @@ func (p *volumeProject) updateCopies(dir string, change func(*volumestate.Copies
 // its error contains want. If again is not nil, the submission repeats that job instead.
 func (p *volumeProject) submits(want string, again *Again, flags ...string) {
 	p.t.Helper()
+	writeVolumes(p.t, p.root, p.entries...)
 	r := p.cluster.Track(p.t.Context(), "ann")
 	r.Files, p.warnings = p.root, nil
 	var err error
@@ -231,6 +244,7 @@ func TestARepeatWarnsOfAVolumeThatIsNotThisCheckouts(t *testing.T) {
 	again := &Again{origin: origin{Sync: p.root, Volumes: p.entries, Sources: sources}, job: &wire.Job{Volumes: model.Volumes{parseEntry(t, "data=box:"+expandedDir)}}}
 	original := p.root
 	p.root = realpath.Of(t.TempDir())
+	t.Chdir(p.root)
 	p.submits("data=box:"+expandedDir, again)
 	p.warned("was submitted from " + original)
 

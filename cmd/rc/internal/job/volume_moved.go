@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/model"
 	"rcd/wire"
@@ -15,10 +16,10 @@ import (
 // machine. After an error, the caller must not treat the volume's files as the project's.
 func (c Cluster) VolumeMoved(ctx context.Context, j *wire.Job, v model.Volume) (bool, error) {
 	o := originOf(j)
-	if c.ProjectVolumes == nil || o.Sync == "" {
+	if o.Sync == "" {
 		return false, nil
 	}
-	entries, sources, _ := c.ProjectVolumes(c.Config, o.Sync) // an invalid file shows no move
+	entries, sources, _ := project.DefaultVolumes(c.Config, o.Sync) // an invalid file shows no move
 	from := o.Sources[v.Path]
 	entry, _ := entries.At(v.Path)
 	switch {

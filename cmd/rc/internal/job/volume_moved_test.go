@@ -34,7 +34,7 @@ func TestOnlyARelocatedVolumeHasMoved(t *testing.T) {
 		_, sources := p.list(c.submitted)
 		maps.DeleteFunc(sources, func(_ string, from volumeentry.Source) bool { return !from.Declared })
 		origin{Sync: p.root, Volumes: []string{c.submitted}, Sources: sources}.write(j.ID, j.SubmittedAt)
-		p.entries = []string{c.current}
+		writeVolumes(t, p.root, c.current)
 		if c.location != "" {
 			p.place(c.location)
 		}

@@ -56,6 +56,5 @@ func (c Cluster) stateKey(who *wire.Whoami) (string, error) {
 
 // volumeState is VolumeState for the job's submitter.
 func (r *Tracker) volumeState(ctx context.Context) (*volumestate.Store, error) {
-	r.StateCache = cmp.Or(r.StateCache, &StateCache{})
 	return r.VolumeState(ctx, r.Submitter)
 }

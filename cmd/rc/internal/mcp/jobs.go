@@ -15,6 +15,8 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/joboption"
+	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -230,7 +232,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	}
 	request, badResults := p.submitOptions(in, place)
 	request, badEnv := t.secrets.addTo(request)
-	if err := cmp.Or(badResults, badEnv, job.CheckLimit("max_runtime", p.MaxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
+	if err := cmp.Or(badResults, badEnv, joboption.CheckLimit("max_runtime", p.MaxRuntime), job.WithSync(request, in.Sync).Validate()); err != nil { // before the wait for a hold
 		return nil, err
 	}
 	if request.Notify, err = t.track(ctx, nil).Notified(p.Notify); err != nil {
@@ -271,7 +273,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 
 // start submits a job or an array, passes its ID to placed, and then copies its files if the cluster cannot store
 // them. deferred: an array has stored files or dependencies, so the call need not wait while it is queued.
-func (o *order) start(r *job.Tracker, request client.SubmitOptions, deferred bool, placed func(id string)) error {
+func (o *order) start(r submit.Tracker, request client.SubmitOptions, deferred bool, placed func(id string)) error {
 	if err := r.Submit(r.Complete(request)); err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/slurm/runner"
+	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/jobtoken"
 	"rcd/internal/login"
 	"rcd/model"
@@ -62,7 +62,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t := cluster.Track(ctx, cluster.Config.Submitter)
+	t := submit.New(ctx, cluster, cluster.Config.Submitter)
 	if err := r.submit(ctx, s, t, o); err != nil {
 		return err
 	}
@@ -122,10 +122,9 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 }
 
 // submit submits the job or the array with a tracker.
-func (r *submission) submit(ctx context.Context, s *sbatchSettings, t *job.Tracker, o client.SubmitOptions) error {
+func (r *submission) submit(ctx context.Context, s *sbatchSettings, t submit.Tracker, o client.SubmitOptions) error {
 	t.Files, t.Members = r.sync, r.members()
 	t.LocalPackages = s.has("local-packages")
-	t.ProjectVolumes = project.DefaultVolumes
 	if err := t.UseProjectVolumes(); err != nil {
 		return err
 	}
@@ -159,7 +158,7 @@ func (r *submission) submit(ctx context.Context, s *sbatchSettings, t *job.Track
 }
 
 // aboveCeiling returns the error for a time limit that no matching device allows, with the highest one that does.
-func aboveCeiling(t *job.Tracker, o client.SubmitOptions, rejection error) error {
+func aboveCeiling(t submit.Tracker, o client.SubmitOptions, rejection error) error {
 	e, err := t.Explain(client.ExplainOptions{Selector: o.Selector, NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs})
 	if err != nil {
 		return rejection
@@ -176,7 +175,7 @@ func aboveCeiling(t *job.Tracker, o client.SubmitOptions, rejection error) error
 }
 
 // followBatch prints the number of what was submitted. With wait, it then returns the exit code.
-func (c *Call) followBatch(ctx context.Context, t *job.Tracker, parsable, wait bool) error {
+func (c *Call) followBatch(ctx context.Context, t submit.Tracker, parsable, wait bool) error {
 	var id string
 	if t.Array != nil {
 		id = t.Array.ID
@@ -225,7 +224,7 @@ func (c *Call) followBatch(ctx context.Context, t *job.Tracker, parsable, wait b
 }
 
 // awaitBatch waits for the end of a job, or of all members of an array, and returns them.
-func awaitBatch(ctx context.Context, t *job.Tracker) (_ []*wire.JobView, err error) {
+func awaitBatch(ctx context.Context, t submit.Tracker) (_ []*wire.JobView, err error) {
 	if t.Array == nil {
 		if t.Job, err = t.Client.WaitTerminal(ctx, t.Job.ID, 0); err != nil {
 			return nil, err

@@ -14,6 +14,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/submit"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 )
@@ -26,13 +27,13 @@ type Foreground struct {
 	Stdin    bool // the tasks read stdin
 	Quiet    bool // print nothing about the wait in the queue
 	// Submit submits the job with a tracker of Cluster.
-	Submit func(context.Context, *job.Tracker, client.SubmitOptions) error
+	Submit func(context.Context, submit.Tracker, client.SubmitOptions) error
 	// SetStderr redirects the messages of srun, such as those about its connection. Call it before Submit.
 	SetStderr func(io.Writer)
 }
 
 // Prepare sets the session, the input and the events of the tracker of the job, and returns the options for Submit.
-func (f *Foreground) Prepare(t *job.Tracker) client.SubmitOptions {
+func (f *Foreground) Prepare(t submit.Tracker) client.SubmitOptions {
 	o := f.Options
 	t.Exec, t.FirstRank = true, true
 	if f.Quiet {
@@ -162,7 +163,7 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 		return err
 	}
 	defer cluster.Client.Close()
-	submit := func(ctx context.Context, t *job.Tracker, o client.SubmitOptions) error {
+	send := func(ctx context.Context, t submit.Tracker, o client.SubmitOptions) error {
 		err := r.submit(ctx, s, t, o)
 		if err == nil && !step.Quiet {
 			c.reportChanges(s, r)
@@ -170,7 +171,7 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 		return err
 	}
 	return follow(ctx, &Foreground{
-		Cluster: cluster, Options: o, Terminal: r.Terminal, Stdin: step.ReadsStdin(), Quiet: step.Quiet, Submit: submit,
+		Cluster: cluster, Options: o, Terminal: r.Terminal, Stdin: step.ReadsStdin(), Quiet: step.Quiet, Submit: send,
 		SetStderr: func(w io.Writer) { c.Stderr = w },
 	})
 }
