@@ -36,7 +36,7 @@ func (p *LocalPackages) Text() string {
 		return ""
 	}
 	if p.Environment == "" && len(p.Install)+len(p.Editable) == 0 {
-		return "local packages: none, because the project has no virtual environment\n"
+		return "local packages: none, because no environment is active and the project has none\n"
 	}
 	var b strings.Builder
 	row := func(title string, items ...string) {

@@ -215,7 +215,7 @@ func (c *comparison) local(ctx context.Context) (*subject, error) {
 		return &subject{Side: Side{Directory: dir}}, nil
 	}
 	old := c.old.job
-	submitted := client.SubmitOptions{Setup: old.Setup, Image: old.Image, Cwd: old.Cwd, Env: old.Env, Secrets: old.Secrets}
+	submitted := client.SubmitOptions{Setup: old.Setup, Image: old.Image, Cwd: old.Cwd, Env: old.Env, Secrets: old.Secrets, Command: old.Command}
 	localPackages := c.cluster.UsedLocalPackages(ctx, old)
 	options := pack.Options{
 		IndexDir: pack.UserIndexDir(),

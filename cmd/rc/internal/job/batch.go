@@ -13,8 +13,10 @@ import (
 func BatchCommand(label string) []string { return []string{"rc", "slurm", "batch", label} }
 
 // IsBatch reports whether sbatch has submitted a job.
-func IsBatch(j *wire.Job) bool {
-	return len(j.Command) > 0 && slices.Equal(j.Command, BatchCommand(j.Command[len(j.Command)-1]))
+func IsBatch(j *wire.Job) bool { return isBatchCommand(j.Command) }
+
+func isBatchCommand(command []string) bool {
+	return len(command) > 0 && slices.Equal(command, BatchCommand(command[len(command)-1]))
 }
 
 // checkBatch refuses the changes that a job of sbatch would not follow, because it has stored its script with the

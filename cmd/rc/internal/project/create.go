@@ -123,7 +123,7 @@ defaults:
 ` + setupKey(setup) + volumeKey, nil
 }
 
-const localPackagesKey = `  # Install your virtual environment's packages before setup. Requires rc 0.10.
+const localPackagesKey = `  # Use the package versions of your local environment. Requires rc 0.10.
   local-packages: true
 `
 

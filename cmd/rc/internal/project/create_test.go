@@ -91,7 +91,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		for file := range strings.FieldsSeq(c.names) {
 			files[file] = map[string]string{
 				".rcignore": "uv.lock", "requirements-gpu.txt": "--extra-index-url https://example.org\ntorch",
-				"README.md": "$ pip install jax tqdm\r\npip install 'a[extra]' # all\n",
+				"README.md": "$ pip install jax tqdm\r\npip install 'a[extra]' # all\n", "environment.yaml": "dependencies: [python]",
 			}[file]
 		}
 		r := Request{Dir: tree(t, files)}

@@ -28,7 +28,7 @@ func newLaptop(t testing.TB) *laptop {
 			t.Setenv(name, "")
 		}
 	}
-	for _, name := range []string{"HOME", "USERPROFILE", "APPDATA", "PROGRAMDATA", "VIRTUAL_ENV"} {
+	for _, name := range []string{"HOME", "USERPROFILE", "APPDATA", "PROGRAMDATA", "VIRTUAL_ENV", "CONDA_PREFIX"} {
 		t.Setenv(name, filepath.Join(root, strings.ToLower(name)))
 	}
 	saved := systemConfigDirs

@@ -28,8 +28,6 @@ const (
 	pixiFile         = "pixi.toml"
 )
 
-var condaFiles = []string{"environment.yml", "environment.yaml"}
-
 // wantedParts are the extras and lists of requirements that a job on a GPU probably needs. Of each
 // group, the first one is used.
 var wantedParts = [][]string{{"train", "training"}, {"gpu", "cuda"}}
@@ -64,7 +62,7 @@ type Proposal struct {
 	Sync     string   // the directory to upload, relative to the project: ".", ".." or higher
 	Commands []string // the lines of the setup
 	Notes    []string // sentences for the reader of the file
-	// LocalPackages is set if the project has a virtual environment and no lock file.
+	// LocalPackages is set if the project has a local environment and no lock file.
 	LocalPackages bool
 }
 
@@ -164,7 +162,7 @@ type pythonProject struct {
 	sentFiles
 	pyproject
 	script string // the text of setup.py
-	// local describes the project's virtual environment. If there is one, the proposal uses its
+	// local describes the project's local environment. If there is one, the proposal uses its
 	// packages instead of guessing which ones the project needs.
 	local PackagePlan
 }
@@ -185,8 +183,9 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	py.local = PlanPackages(Submission{Dir: f.dir})
 	lists := f.requirementLists()
 	locks := chooseLists(f.pylocks())
-	conda := slices.IndexFunc(condaFiles, f.has)
 	declares := py.Project != nil && len(py.Project.Dependencies) > 0
+	conda := f.condaFile()
+	notConda := py.checkCondaFile(conda, len(lists) > 0 || declares)
 	switch {
 	case f.has(pixiFile) || py.Tool.Pixi != nil:
 		p.notes = append(p.notes, "Requires pixi in PATH on the host or in the image. You can omit pixi run.")
@@ -201,12 +200,14 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		if err := py.installLocks(p, locks, text); err != nil {
 			return nil, err
 		}
-	case conda >= 0 && len(lists) == 0 && !declares && !py.hasEnvironment():
-		p.notes = append(p.notes, "Requires micromamba or conda in PATH on the host or in the image.")
-		p.commands = []string{`rm -r "$RC_ENV"`, `$(command -v micromamba || echo conda) env create -y -p "$RC_ENV" -f ` + condaFiles[conda]}
+	case conda != "" && notConda == nil:
+		py.useCondaFile(p, conda)
 	default:
 		py.installWithoutLock(p, lists, text)
 		py.useLocalPackages(p)
+	}
+	if conda != "" && !strings.HasSuffix(strings.Join(p.commands, "\n"), conda) {
+		p.noteUnusedCondaFile(conda, notConda)
 	}
 	py.installLibrary(p)
 	p.noteInvalidParents(f.dir)
@@ -216,7 +217,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 
 func (py *pythonProject) hasEnvironment() bool { return py.local.Environment != "" }
 
-// useLocalPackages turns on local-packages if the project has a virtual environment, and extends
+// useLocalPackages turns on local-packages if the project has a local environment, and extends
 // the upload to include the editable packages inside the repository. Editable packages outside the
 // repository cause a warning at each submission instead.
 func (py *pythonProject) useLocalPackages(p *proposal) {

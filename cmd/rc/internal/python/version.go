@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/localpath"
+	"rcd/cmd/rc/internal/venv"
 	"rcd/internal/textfile"
 )
 
@@ -58,45 +59,29 @@ func pinnedVersion(dirs []string) (string, error) {
 		if err := textfile.Check(line, i+1); err != nil {
 			return "", fmt.Errorf("%s: %w", filepath.Join(dirs[at], versionFile), err)
 		}
-		return environmentVersion(filepath.Join(pyenv, "versions", line)), nil // pyenv also accepts such a name
+		return venv.PythonVersion(filepath.Join(pyenv, "versions", line)), nil // pyenv also accepts such a name
 	}
 	return "", nil
-}
-
-// environmentVersion returns the minor Python version of a virtual or conda environment, or "".
-func environmentVersion(dir string) string {
-	if dir == "" {
-		return ""
-	}
-	packages, _ := os.ReadDir(filepath.Join(dir, "conda-meta")) // only conda has it
-	for _, p := range packages {
-		if rest, isPython := strings.CutPrefix(p.Name(), "python-3."); isPython {
-			return "3." + firstGroup(`^(\d+)`, rest)
-		}
-	}
-	return firstGroup(`(?mi)^\s*version(?:_info)?\s*=\s*["']?(3\.\d+)`, localText(dir, "pyvenv.cfg"))
 }
 
 // localVersion is a Python version, which may be empty, and where it was found.
 type localVersion struct{ version, source string }
 
-// localVersions returns the candidates for the project in dir, best first.
-func localVersions(dir string) []localVersion {
+// localVersions returns the candidates for the project in dir, best first. uv run ignores the
+// active environment.
+func localVersions(dir string, usesUVRun bool) []localVersion {
 	dirs := localpath.UpToRepository(dir)
 	pinned, _ := pinnedVersion(dirs) // WithPinnedVersion reports the error
 	found := []localVersion{{pinned, versionFile}}
-	for _, parent := range dirs {
-		for _, name := range []string{".venv", "venv", "env", ".env", ".conda"} {
-			shown, _ := localpath.Below(dir, filepath.Join(parent, name))
-			found = append(found, localVersion{environmentVersion(filepath.Join(parent, name)), shown})
-		}
+	own := venv.OfProject(dirs)
+	shown, _ := localpath.Below(dir, own)
+	environments := []localVersion{{venv.PythonVersion(venv.Active(dirs)), "the active environment"}, {venv.PythonVersion(own), shown}}
+	if usesUVRun || venv.Same(own, venv.Active(dirs)) {
+		slices.Reverse(environments)
 	}
-	found = append(found, localVersion{environmentVersion(os.Getenv("VIRTUAL_ENV")), "the active environment"})
-	if os.Getenv("CONDA_DEFAULT_ENV") != "base" { // conda activates base in every shell
-		found = append(found, localVersion{environmentVersion(os.Getenv("CONDA_PREFIX")), "the active conda environment"})
-	}
+	found = append(found, environments...)
 	for _, name := range condaFiles {
-		found = append(found, localVersion{firstGroup(`(?m)^\s*- *["']?python *=+ *(3\.\d+)`, localText(dir, name)), name})
+		found = append(found, localVersion{condaFileVersion(dir, name), name})
 	}
 	pinned, _ = pinnedVersion(localpath.UpTo(dir, "")) // this file is not part of the project
 	return append(found, localVersion{pinned, versionFile})
@@ -152,7 +137,7 @@ func (p *proposal) recordPython(dir string) {
 	if len(p.commands) == 0 || bringsPython(strings.Join(p.commands, "\n")) {
 		return
 	}
-	for _, found := range localVersions(dir) {
+	for _, found := range localVersions(dir, strings.Contains(strings.Join(p.commands, "\n"), "uv sync")) {
 		if found.version == "" {
 			continue
 		}

@@ -1,5 +1,5 @@
-// Package venv finds a project's Python virtual environment and lists its packages, on Linux, macOS
-// and Windows.
+// Package venv finds a project's virtual or conda environment and lists its packages, on Linux,
+// macOS and Windows.
 //
 // It never runs the environment's interpreter, because a cloned repository could supply its own. It
 // never returns a URL, which could contain credentials.

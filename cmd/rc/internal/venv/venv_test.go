@@ -96,21 +96,40 @@ func TestReadUnderstandsEachLayout(t *testing.T) {
 	}
 }
 
-func TestFindIgnoresTheActiveEnvironmentOfAnotherProject(t *testing.T) {
+func TestActiveIsTheInnermostEnvironmentThatTheProjectMayUse(t *testing.T) {
+	const python = "/conda-meta/python-3.12.1-h0.json"
 	root := tree(t, map[string]string{
-		"own/venv/pyvenv.cfg": "", "own/.env": "A=1", "repo/.git": "", "repo/py312/pyvenv.cfg": "", "repo/sub/a": "",
-		"other/setup.py": "", "other/.venv/pyvenv.cfg": "", "envs/ml/pyvenv.cfg": "",
-		"envs/bound/pyvenv.cfg": "", "envs/bound/.project": "/elsewhere\n", "conda/conda-meta/history": "",
+		"repo/.git": "", "repo/py312/pyvenv.cfg": "", "repo/prefix" + python: "", "repo/sub/a": "",
+		"other/setup.py": "", "other/.venv/pyvenv.cfg": "", "other/env" + python: "", "other/.pixi/envs/default" + python: "",
+		"envs/ml/pyvenv.cfg": "", "envs/bound/pyvenv.cfg": "", "envs/bound/.project": "/elsewhere\n",
+		"forge" + python: "", "forge/pkgs/urls": "", "forge/envs/lab" + python: "", "forge/envs/lab/pkgs/urls": "",
+		"cleaned" + python: "", "mamba" + python: "", "forge/envs/node/conda-meta/nodejs-22-0.json": "",
 	})
-	for _, c := range []struct{ dir, active, want string }{
-		{"own", "envs/ml", "own/venv"}, {"repo/sub", "envs/ml", "envs/ml"}, {"repo/sub", "repo/py312", "repo/py312"},
-		{"repo/sub", "other/.venv", ""}, {"repo/sub", "envs/bound", ""}, {"repo/sub", "conda", ""},
+	abs := func(name string) string {
+		if name == "" {
+			return ""
+		}
+		return filepath.Join(root, name)
+	}
+	t.Setenv("MAMBA_ROOT_PREFIX", abs("mamba"))
+	for _, c := range []struct{ virtual, conda, name, first, want string }{
+		{virtual: "envs/ml", want: "envs/ml"}, {virtual: "repo/py312", want: "repo/py312"},
+		{virtual: "other/.venv"}, {virtual: "envs/bound"}, {virtual: "deleted"},
+		{conda: "forge/envs/lab", name: "lab", want: "forge/envs/lab"}, {conda: "repo/prefix", want: "repo/prefix"},
+		{conda: "other/env"}, {conda: "other/.pixi/envs/default"}, {conda: "forge/envs/node"},
+		{conda: "cleaned", name: "base"}, {conda: "forge"}, {conda: "mamba"},
+		{virtual: "envs/ml", conda: "forge/envs/lab", first: "envs/ml/bin", want: "envs/ml"},
+		{virtual: "envs/ml", conda: "forge/envs/lab", first: "forge/envs/lab/bin", want: "forge/envs/lab"},
+		{virtual: "envs/ml", conda: "forge/envs/lab", first: "forge/envs/lab", want: "forge/envs/lab"}, // Windows
+		{virtual: "envs/ml", conda: "forge", first: "forge/bin", want: "envs/ml"},
+		{virtual: "other/.venv", conda: "forge/envs/lab", first: "other/.venv/bin", want: "forge/envs/lab"},
 	} {
-		t.Setenv("VIRTUAL_ENV", filepath.Join(root, c.active))
-		dir := filepath.Join(root, c.dir)
-		got := Find([]string{dir, filepath.Dir(dir)})
-		if got = filepath.ToSlash(strings.TrimPrefix(got, root+string(filepath.Separator))); got != c.want {
-			t.Errorf("in %s with %s active: got %q, want %q", c.dir, c.active, got, c.want)
+		t.Setenv("VIRTUAL_ENV", abs(c.virtual))
+		t.Setenv("CONDA_PREFIX", abs(c.conda))
+		t.Setenv("CONDA_DEFAULT_ENV", c.name)
+		t.Setenv("PATH", strings.Join([]string{abs(c.first), abs(c.virtual + "/bin"), abs(c.conda + "/bin")}, string(filepath.ListSeparator)))
+		if got := Active([]string{abs("repo/sub"), abs("repo")}); got != abs(c.want) {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

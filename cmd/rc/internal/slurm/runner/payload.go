@@ -6,7 +6,10 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
+
+	"rcd/internal/textfmt"
 )
 
 const (
@@ -91,6 +94,26 @@ func (b *Batch) Encode() string {
 	_ = json.NewEncoder(w).Encode(b)                           // to memory
 	_ = w.Close()
 	return b.format() + base64.StdEncoding.EncodeToString(packed.Bytes())
+}
+
+// CommandOf returns a command that is equivalent to the script of sbatch, or the command of srun, in a
+// job's variables. It is for inspection only. It returns nil for other jobs.
+func CommandOf(env map[string]string) (command []string) {
+	b, err := decodeBatch(env[PayloadEnv])
+	if err != nil {
+		return nil
+	}
+	if !b.Attached {
+		dir := "."
+		if b.Synced {
+			dir = b.Dir
+		}
+		return []string{"sh", "-c", "cd " + textfmt.ShellWord(dir) + "\n" + string(b.Script)}
+	}
+	for _, word := range b.Args {
+		command = append(command, string(word))
+	}
+	return command[slices.Index(command, "--")+1:]
 }
 
 // decodeBatch is the reverse of Encode.
