@@ -28,6 +28,7 @@ type serviceSetCmd struct {
 
 	LocalPackages bool `negatable:"" help:"Install the packages of the project's local virtual environment before --setup."`
 	projectFlags
+	changesFlag
 	Cwd     string   `placeholder:"DIR" help:"Working directory on the host. With --sync, relative paths start in the synced project."`
 	Env     []string `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; omit =V to use your local value. Repeatable."`
 	EnvFile []string `placeholder:"FILE" sep:"none" help:"Load environment variables from a .env file; --env takes precedence. Repeatable."`
@@ -105,7 +106,7 @@ func (v *serviceSetCmd) Run(a *app) error {
 		return err
 	}
 	run := &runCmd{
-		Device: v.Device, placementFlags: v.placementFlags, Sync: v.Sync, projectFlags: v.projectFlags,
+		Device: v.Device, placementFlags: v.placementFlags, Sync: v.Sync, projectFlags: v.projectFlags, changesFlag: v.changesFlag,
 		setupFlags: setupFlags{Setup: v.Setup, LocalPackages: v.LocalPackages},
 		jobFlags: jobFlags{
 			NoStdin: true, Cwd: v.Cwd, Env: v.Env, EnvFile: v.EnvFile, Secret: v.Secret, As: v.As,

@@ -208,7 +208,7 @@ func flagName(flag *kong.Flag) string {
 var topics = []struct{ title, flags string }{
 	{"Service", "ready yield-after share"},
 	{"Devices", "device select gpus count hosts mem cpus in explain"},
-	{"Environment", "sync volume setup local-packages rebuild cwd env env-file secret unset"},
+	{"Environment", "sync volume ignore-changes setup local-packages rebuild cwd env env-file secret unset"},
 	{"Project", "profile without"},
 	{"Results", "mirror mirror-home fetch results no-results from resume saved"},
 	{"Container", "image mount entrypoint pull"},

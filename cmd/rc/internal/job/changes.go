@@ -60,7 +60,11 @@ func (r *Tracker) checkChanges(changes []change) error {
 			}
 		}
 	}
-	steps := slices.Concat(harmless, others, []string{"Submit anyway, and accept this from now on: add --ignore-changes"})
+	how := "add --ignore-changes"
+	if r.Tool {
+		how = `add "ignore_changes":true`
+	}
+	steps := slices.Concat(harmless, others, []string{"Submit anyway, and do not ask again: " + how})
 	return &failure.State{Exit: failure.ExitUsage, Code: CodeFilesDiffer, Text: strings.Join(texts, "; ") + ". " + textfmt.Steps(steps...)}
 }
 

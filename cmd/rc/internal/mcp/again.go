@@ -38,6 +38,7 @@ type AgainArgs struct {
 	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
 	SetupArgs
 	VolumeArgs
+	ChangesArgs
 	ContainerArgs
 	EndArgs
 	ResultOptions
@@ -125,6 +126,7 @@ func (t *Tools) Again(ctx context.Context, in AgainArgs, progress func(string)) 
 	o, err := t.submit(requestID, in, func(o *order, placed func(string)) error {
 		r := t.track(t.ctx, o.messages)
 		r.Files, r.After, r.AfterAny, again.Changes.RequestID = in.Sync, in.After, in.AfterAny, o.requestID
+		r.IgnoreChanges = in.IgnoreChanges
 		if in.Sync != "" {
 			again.Mirror = in.Mirror
 		}

@@ -179,6 +179,11 @@ func (t *Tools) current() (orders []*order) {
 	return orders
 }
 
+// ChangesArgs accepts the changes for which a job was refused, as --ignore-changes does.
+type ChangesArgs struct {
+	IgnoreChanges bool `json:"ignore_changes,omitempty" jsonschema:"Submit even if the job would read outdated files (error files_differ)."`
+}
+
 type RunArgs struct {
 	Command string `json:"command" jsonschema:"Bash command line to run on the device's host."`
 	Name    string `json:"name,omitempty" jsonschema:"Short display name, such as lr-search."`
@@ -190,6 +195,7 @@ type RunArgs struct {
 	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required unless .rc.yaml sets it or you pass in."`
 	SetupArgs
 	ProjectArgs
+	ChangesArgs
 	ContainerArgs
 	ArrayArgs
 	EndArgs
@@ -251,6 +257,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		r.AnyGPU, r.Files, request.RequestID = place.AnyGPU, in.Sync, o.requestID
 		o.fetches, r.Mirror = p.Fetch, p.Mirror
 		r.MirrorHome = p.MirrorHome
+		r.IgnoreChanges = in.IgnoreChanges
 		r.LocalPackages, r.DeclinesPackages = p.LocalPackages, p.Declines("local-packages")
 		r.Volumes, r.VolumeSources = p.Volumes, p.VolumeSources
 		if r.Members = members; hold != nil {
