@@ -174,6 +174,21 @@ func Profiles(dir string) []string {
 	return slices.Sorted(maps.Keys(m.file.profiles))
 }
 
+// SyncedDir returns the absolute directory that rc run uploads by default from dir. It returns ""
+// if there is none, and after any error.
+func SyncedDir(conf config.Config, dir string) string {
+	m := &merger{Request: &Request{Dir: dir}, from: map[string]*section{}}
+	if _, err := m.open(conf); err != nil || m.file == nil {
+		return ""
+	}
+	m.sections = []*section{m.file.defaults}
+	m.mergeOptions()
+	if err := m.placeSync(); err != nil {
+		return ""
+	}
+	return m.Sync
+}
+
 func (m *merger) merge() error {
 	m.sections = []*section{m.file.defaults}
 	if m.Profile != "" {

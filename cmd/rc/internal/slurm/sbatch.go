@@ -45,6 +45,11 @@ func (c *Call) sbatch(ctx context.Context) error {
 	if len(s.problems) > 0 {
 		return c.reportProblems(s.problems)
 	}
+	if !s.has("test-only") {
+		if err := c.requireProjectOnHosts(ctx, s, r, connect); err != nil {
+			return err
+		}
+	}
 	o, err := r.submitOptions(c.getenv("PATH"))
 	if err != nil {
 		return err
@@ -125,6 +130,7 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 func (r *submission) submit(ctx context.Context, s *sbatchSettings, t submit.Tracker, o client.SubmitOptions) error {
 	t.Files, t.Members = r.sync, r.members()
 	t.LocalPackages = s.has("local-packages")
+	t.IgnoreChanges = r.ignoreChanges
 	if err := t.UseProjectVolumes(); err != nil {
 		return err
 	}

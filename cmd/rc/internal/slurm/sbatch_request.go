@@ -62,6 +62,8 @@ type submission struct {
 	notifySelf bool
 	notes      []string // for stderr
 
+	ignoreChanges bool
+
 	tempParent  string // see the function tempParent
 	privateTemp bool
 }
@@ -111,6 +113,7 @@ func (r *submission) translate(c *Call, s *sbatchSettings) error {
 	}
 	r.size = readSizeRequest(s)
 	r.results = readResultsRequest(s)
+	r.ignoreChanges = s.has("ignore-changes")
 	r.setSetup(s)
 	r.setNotify(s, c.getenv("RC_NOTIFY"))
 	r.setEnvironment(s, c.Environ)
@@ -455,6 +458,9 @@ func (r *submission) runLine() string {
 		words = append(words, "--rebuild")
 	}
 	flag("--sync", r.sync)
+	if r.ignoreChanges {
+		words = append(words, "--ignore-changes")
+	}
 	if r.Dir != "." {
 		flag("--cwd", r.Dir)
 	}
