@@ -66,6 +66,7 @@ type Cause string
 const (
 	NoCause         Cause = ""
 	UnsuitableGPU   Cause = "unsuitable GPU"
+	HiddenGPU       Cause = "hidden GPU"       // Advice
 	NotSynced       Cause = "not synced"       // Advice
 	Packages        Cause = "packages"         // Advice
 	ReadOnlyVolume  Cause = "read-only volume" // Volume
@@ -114,9 +115,9 @@ func (q *inquiry) diagnose() Diagnosis {
 		return q.packages()
 	}
 	q.errors = append([]string{q.Job.Message}, fatalErrors(q.Job, q.Log)...)
-	rules := []func() Diagnosis{q.unsuitableGPU, q.readOnlyVolume, q.emptyOutputs, q.ignoredPath, q.reportedOutside, q.packages, q.outsideArgument}
+	rules := []func() Diagnosis{q.unsuitableGPU, q.hiddenGPU, q.readOnlyVolume, q.emptyOutputs, q.ignoredPath, q.reportedOutside, q.packages, q.outsideArgument}
 	if FailedWithoutFiles(q.Job) {
-		rules = []func() Diagnosis{q.unsuitableGPU, q.notSynced}
+		rules = []func() Diagnosis{q.unsuitableGPU, q.hiddenGPU, q.notSynced}
 	}
 	for _, rule := range rules {
 		if d := rule(); d.Cause != NoCause {
