@@ -5,9 +5,9 @@ import (
 	"unicode/utf8"
 )
 
-// A job starts even if an earlier job that it names with --from provides no files, because the
-// first step of a workflow may not have a checkpoint yet. The host reports the missing paths, and
-// the job's owner is told about them in a WorkNote.
+// A job starts even if an earlier job that it names with --from ID has no results. The host reports
+// that, and the owner is told in a WorkNote. A job does not start if --from ID:PATH brings nothing,
+// so only stored notes and the reports of rcd 0.10.0 have a path other than ".".
 
 const (
 	// MaxMissingPaths limits MissingPaths.First. Each path becomes a note to the job's owner, and

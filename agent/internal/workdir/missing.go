@@ -2,43 +2,44 @@ package workdir
 
 import (
 	"context"
-	"path"
-	"slices"
-	"strings"
-	"time"
+	"fmt"
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/unpack"
-	"rcd/internal/nearest"
 	"rcd/model"
-	"rcd/wire"
 )
 
-// The search for a similar path delays the start of a job, so it has limits.
-const (
-	nearestTimeout = 10 * time.Second // total for all of a job's paths
-	nearestLayers  = 4                // enough for an array, whose jobs mostly write the same names
-	nearestNames   = 20_000
-)
+// MissingPathError means that a job requested a path with --from at which the earlier job, or every
+// member of the earlier array, has no file. It omits the path, because all users can read why a job
+// ended.
+type MissingPathError struct {
+	Source string // the ID of the earlier job or array
+}
 
-// missingPaths returns the wanted paths at which the loaded layers have no file, or nil.
-func (p *plan) missingPaths(ctx context.Context, layers []model.Layer) *model.MissingPaths {
-	searching, cancel := context.WithTimeout(ctx, nearestTimeout)
-	defer cancel()
-	var missing model.MissingPaths
+func (e *MissingPathError) Error() string {
+	return fmt.Sprintf("a path of --from matches no results of %s; list them: rc files %[1]s", e.Source)
+}
+
+// checkWanted returns a *MissingPathError if the loaded layers have no file at a wanted path.
+// Otherwise, it returns the sources that were requested as a whole and have no results, or nil. The
+// job starts without those, because the first step of a workflow may not have a checkpoint yet.
+func (p *plan) checkWanted(ctx context.Context) (*model.MissingPaths, error) {
+	var empty model.MissingPaths
 	for i, wanted := range p.job.Wanted {
 		switch {
 		case p.brings(ctx, wanted):
-		case len(missing.First) == model.MaxMissingPaths:
-			missing.More++
+		case wanted.Path != ".":
+			return nil, &MissingPathError{Source: wanted.ID()}
+		case len(empty.First) == model.MaxMissingPaths:
+			empty.More++
 		default:
-			missing.First = append(missing.First, model.MissingPath{Index: uint32(i), Nearest: p.findNearest(searching, layers, wanted)})
+			empty.First = append(empty.First, model.MissingPath{Index: uint32(i)})
 		}
 	}
-	if len(missing.First) == 0 {
-		return nil
+	if len(empty.First) == 0 {
+		return nil, nil //nolint:nilnil // every source has results
 	}
-	return &missing
+	return &empty, nil
 }
 
 // brings reports whether a source job provides a file or symlink at or below the wanted path. It
@@ -55,67 +56,4 @@ func (p *plan) brings(ctx context.Context, wanted model.SourcePath) bool {
 		}
 	}
 	return false
-}
-
-// findNearest returns the source job's path that most resembles the missing one, or "". It lists
-// the source again, because the first listing covered only the wanted paths.
-func (p *plan) findNearest(ctx context.Context, layers []model.Layer, wanted model.SourcePath) string {
-	if wanted.Path == "." {
-		return ""
-	}
-	var whole wire.Layers
-	for _, l := range layers {
-		if l.From == wanted.ID() && len(whole.Layers) < nearestLayers {
-			l.Only = nil
-			whole.Layers = append(whole.Layers, l)
-		}
-	}
-	job := p.job
-	job.ID = bundle.Sum{}
-	listed := p.dirs.newPlan(job, p.stage)
-	defer listed.close()
-	if err := listed.load(ctx, whole); err != nil {
-		p.dirs.Log.Info("cannot list a source for the nearest path", "job", job.Number, "err", err)
-		return ""
-	}
-	return nearestPath(wanted.Path, candidates(ctx, listed.from[wanted.ID()], wanted.Path))
-}
-
-// candidates returns the paths in layers that are no deeper than missing, or share its base name.
-func candidates(ctx context.Context, layers [][]unpack.Part, missing string) (names []string) {
-	for _, parts := range layers {
-		for e, err := range unpack.Locate(ctx, parts) {
-			if err != nil || len(names) == nearestNames {
-				return names
-			}
-			name := string(e.Path)
-			fits := strings.Count(name, "/") <= strings.Count(missing, "/") || path.Base(name) == path.Base(missing)
-			if fits && name != missing && model.ValidNearest(name) {
-				names = append(names, name)
-			}
-		}
-	}
-	return names
-}
-
-// nearestPath suggests a name for missing. It prefers a likely typo, then the same base name, then
-// the longest common prefix. It returns "" if nothing matches.
-func nearestPath(missing string, names []string) string {
-	if name := nearest.Word(missing, names); name != "" {
-		return name
-	}
-	if i := slices.IndexFunc(names, func(name string) bool { return path.Base(name) == path.Base(missing) }); i >= 0 {
-		return names[i]
-	}
-	best, most := "", 0
-	for _, name := range names {
-		n := 0
-		for n < min(len(name), len(missing)) && name[n] == missing[n] {
-			n++
-		}
-		if n > most {
-			best, most = name, n
-		}
-	}
-	return best
 }

@@ -162,6 +162,9 @@ func (c Finder) hint(ctx context.Context, r *report) string {
 	if hint := withOldPackages("", r); hint != "" {
 		return hint
 	}
+	if hint := c.missingSourceHint(ctx, r.facts.Job); hint != "" {
+		return hint
+	}
 	f := r.facts
 	failed := f.Job.State == model.JobFailed.String()
 	if !failed && installedBy(f.Job.Command) == "" {

@@ -1,0 +1,109 @@
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/files"
+	"rcd/internal/nearest"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file finds the path of --from that kept a job from starting. The job's message cannot name
+// the path, because all users can read it.
+
+// nearestNames limits the paths that are compared with a missing one.
+const nearestNames = 20_000
+
+// missingSourceHint returns a hint about the first path of --from that matches no results, or "".
+// Only the job's owner receives these paths, and can list the results.
+func (c Finder) missingSourceHint(ctx context.Context, j *wire.Job) string {
+	if j.Code != model.EndStartFailed.String() {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	results := map[string][]string{}
+	for _, source := range j.FromPaths {
+		id, wanted, narrowed := strings.Cut(source, ":")
+		if !narrowed {
+			continue
+		}
+		names, listed := results[id]
+		if !listed {
+			if names, listed = c.resultNames(ctx, id); !listed {
+				continue
+			}
+			results[id] = names
+		}
+		if slices.ContainsFunc(names, func(name string) bool { return files.Covers([]string{wanted}, name) }) {
+			continue
+		}
+		hint := fmt.Sprintf("%q is not among the results of %s", wanted, id)
+		if name := nearestPath(wanted, names); name != "" {
+			hint += fmt.Sprintf("; the nearest path is %q", name)
+		}
+		return hint
+	}
+	return ""
+}
+
+// resultNames returns the files that --from brings from a job or from the members of an array.
+// complete is false if there may be others.
+func (c Finder) resultNames(ctx context.Context, id string) (names []string, complete bool) {
+	source, err := c.JobOrMember(ctx, id)
+	if err != nil {
+		return nil, false
+	}
+	list, err := files.Of(ctx, c.Client, c.Cluster, id, files.Query{Path: ".", Only: source.Results})
+	if err != nil || list.Incomplete {
+		return nil, false
+	}
+	for _, f := range list.Files {
+		names = append(names, f.Path)
+	}
+	return names, true
+}
+
+// nearestPath suggests one of the named files, or one of their directories, for missing. It prefers
+// a likely typo, then the same base name, then the longest common prefix. It returns "" if nothing
+// matches.
+func nearestPath(missing string, names []string) string {
+	similar := candidates(missing, names)
+	if name := nearest.Word(missing, similar); name != "" {
+		return name
+	}
+	if i := slices.IndexFunc(similar, func(name string) bool { return path.Base(name) == path.Base(missing) }); i >= 0 {
+		return similar[i]
+	}
+	best, most := "", 0
+	for _, name := range similar {
+		n := 0
+		for n < min(len(name), len(missing)) && name[n] == missing[n] {
+			n++
+		}
+		if n > most {
+			best, most = name, n
+		}
+	}
+	return best
+}
+
+// candidates returns the files and directories that are no deeper than missing, or share its base
+// name.
+func candidates(missing string, names []string) (similar []string) {
+	seen := map[string]bool{".": true}
+	for _, name := range names {
+		for ; !seen[name] && len(similar) < nearestNames; name = path.Dir(name) {
+			seen[name] = true
+			if strings.Count(name, "/") <= strings.Count(missing, "/") || path.Base(name) == path.Base(missing) {
+				similar = append(similar, name)
+			}
+		}
+	}
+	return similar
+}
