@@ -76,8 +76,8 @@ func TestRunRequestsOnePipeIfNoReaderCanTellTheStreamsApart(t *testing.T) {
 		"the flag":              {"--detach --merge", "", file, other, true},
 		"the key":               {"--detach", "defaults: {merge: true}", file, other, true},
 		"the key is turned off": {"--merge=false", "defaults: {merge: true}", file, other, false},
-		"an array":              {"--each i=1-2", "", screen, screen, false},
-		"an array with --merge": {"--each i=1-2 --merge", "", file, other, true},
+		"an array":              {"--env I={i} --each i=1-2", "", screen, screen, false},
+		"an array with --merge": {"--env I={i} --each i=1-2 --merge", "", file, other, true},
 	} {
 		p := startable(t, slices.Concat([]string{"run", "-d", "box:gpu0"}, strings.Fields(c.flags), []string{"--", "out:x"})...)
 		var header atomic.Pointer[string]

@@ -30,7 +30,7 @@ func TestAPersonWatchesAndStopsAnArrayOfTenThousand(t *testing.T) {
 	b := open(t, origin)
 	b.do(chromedp.Navigate(origin), chromedp.SendKeys(`input[name="token"]`, e2e.AdminToken), chromedp.Click(`main button`))
 	b.waits("the overview", "#summary", "3 of 3 devices free")
-	id := strings.TrimSpace(c.MustRC("run", "--detach", "--name", "lr-search", "--each", "seed=0-4999", "--each", "lr=1e-3,1e-4", "--at-once", "2",
+	id := strings.TrimSpace(c.MustRC("run", "--detach", "--name", "lr-search", "--each", "seed=0-4999", "--each", "lr=1e-3,1e-4", "--env", "LR={lr}", "--at-once", "2",
 		"--", "sh", "-c", training, "train", proceed))
 	b.waits("the line of the array", "#arrays", "4 succeeded, 2 failed, 2 running, 9992 queued")
 	b.readable("overview-array")

@@ -19,7 +19,7 @@ func TestAgainReportsWhatExistsAndTheCommandsForTheRest(t *testing.T) {
 	blocker := run("--", "sleep", "1000") // so that the steps wait
 	run("--", "sh", "-c", fails)
 	run("--", "sh", "-c", fails)
-	run("--after", "j-2", "--each", "n=1-2", "--", "true")
+	run("--after", "j-2", "--each", "n=1-2", "--env", "N={n}", "--", "true")
 	run("--after", "a-4", "--after", "j-3", "--", "true")
 	c.MustRC("kill", blocker)
 	c.exitOf("", "wait", "j-2", "j-3", "j-6")

@@ -118,10 +118,10 @@ func TestTheIDOfAnArrayWorksInEachCommand(t *testing.T) {
 		t.Errorf("rc ps -o name lists %d jobs", len(names))
 	}
 	wantLines(t, c.MustRC("__complete", "kill", "a-"), id+"\t")
-	child := strings.TrimSpace(c.MustRC("run", "--each", "i=1-2", "--after", id, "--detach", "--", "true"))
+	child := strings.TrimSpace(c.MustRC("run", "--each", "i=1-2", "--env", "I={i}", "--after", id, "--detach", "--", "true"))
 	wantLines(t, c.MustRC("ps"), "JOB", id, child+` .*queued \(2 jobs\) +after `+id)
 	c.MustRC("kill", child)
-	c.exits(t, 1, "run", "--each", "i=1-2", "--after", "a-1", "--detach", "--", "true")
+	c.exits(t, 1, "run", "--each", "i=1-2", "--env", "I={i}", "--after", "a-1", "--detach", "--", "true")
 	c.exits(t, 3, "jobs", "a-2")
 	c.exits(t, 124, "wait", id, "--timeout", "1ms")
 	c.exits(t, 3, "wait", id, "a-999999")
@@ -137,7 +137,7 @@ func TestTheIDOfAnArrayWorksInEachCommand(t *testing.T) {
 	}
 	wantLines(t, logs.text(t), `j-\d+ i=1: is 1\n`, `j-\d+ i=2: is 2\n`)
 
-	out, _ = c.exits(t, 1, "run", "--each", "i=1-3", "--at-once", "1", "--max-fails", "1", "--", "false")
+	out, _ = c.exits(t, 1, "run", "--each", "i=1-3", "--env", "I={i}", "--at-once", "1", "--max-fails", "1", "--", "false")
 	wantLines(t, out, "JOB", `j-\d+ +1 +failed`, `j-\d+ +2 +cancelled`, `j-\d+ +3 +cancelled`)
 	c.exits(t, 0, "run", "--each", "i=1", "--", "true")
 }
@@ -148,7 +148,7 @@ func TestCtrlCCancelsAQueuedArrayAndAsksBeforeItStopsARunningOne(t *testing.T) {
 	// start runs an array of three jobs on a terminal, until its bar shows a text.
 	start := func(bar string) (s *terminalRC, shows func(string)) {
 		s = &terminalRC{Keyboard: NewKeyboard(t, 80, 24), out: newFile(t, "screen"), done: make(chan error, 1)}
-		s.cmd, _, _ = c.RC(t.Context(), "run", "--each", "i=1-3", "--", "sleep", "600")
+		s.cmd, _, _ = c.RC(t.Context(), "run", "--each", "i=1-3", "--env", "I={i}", "--", "sleep", "600")
 		s.cmd.Stdout, s.cmd.Stderr = s.far, s.far
 		s.Join(s.cmd)
 		if err := s.cmd.Start(); err != nil {
@@ -186,7 +186,7 @@ func TestCtrlCCancelsAQueuedArrayAndAsksBeforeItStopsARunningOne(t *testing.T) {
 	shows("3 cancelled")
 	t.Log("rc has exited:", <-queued.done)
 	c.waitArray("a-1", 1, 0)
-	c.exits(t, 124, "run", "--each", "i=1-2", "--timeout", "1s", "--", "true")
+	c.exits(t, 124, "run", "--each", "i=1-2", "--env", "I={i}", "--timeout", "1s", "--", "true")
 	c.MustRC("kill", "a-1")
 
 	stopped, shows := start("1 running")

@@ -27,7 +27,7 @@ func TestAJobThatCanBeStoppedGetsRetriesUnlessTheyAreGiven(t *testing.T) {
 		{"again j-1 --no-results", 3}, // its owner may have chosen them
 		{"again j-2", 0},
 		{"again j-5 --preemptible", 3},
-		{"run --preemptible --each n=1-2", 3},
+		{"run --preemptible --env N={n} --each n=1-2", 3},
 	} {
 		id := d.rc(0, "", strings.Fields(each.command+" --detach -- true")...)
 		var view wire.JobView
@@ -42,7 +42,7 @@ func TestAdviceToRepeatAJobKeepsItsFiles(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	d := c.desk(t)
 	const train = "echo step >> steps; [ $(wc -l < steps) = 2 ]"
-	d.rc(1, "rc again --failed a-1 --resume", "run", "--results", "steps", "--each", "n=1-2", "--", "sh", "-c", train)
+	d.rc(1, "rc again --failed a-1 --resume", "run", "--results", "steps", "--each", "n=1-2", "--env", "N={n}", "--", "sh", "-c", train)
 	d.rc(125, "rc again a-1 --resume", "requeue", "a-1")
 	d.rc(125, "rc again j-1 --resume", "requeue", "j-1")
 	d.rc(125, "rc again j-1 --resume", "change", "j-1", "--priority", "1")

@@ -107,7 +107,7 @@ func TestPastedCommandsCompleteTheReportOfASweep(t *testing.T) {
 func TestPastedCopiesAreNotSentWithTheNextJob(t *testing.T) {
 	t.Parallel()
 	p := newPaster(t)
-	for _, flags := range []string{"--each n=1-2", ""} {
+	for _, flags := range []string{"--env N={n} --each n=1-2", ""} {
 		p.types(0, "rc run --results . "+flags+" -- touch model")
 		fetch := p.advice("Fetch:")
 		p.types(0, p.advice("List:")).types(0, fetch)

@@ -102,7 +102,7 @@ func TestQueuedJobsOutlastAFullDisk(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"small": 24}})
 	empty := c.AddHost("small", 1).FillDisk(t)
 	c.statusHas("small's disk is full, so jobs with files cannot start", true)
-	array := c.submit("run", "-n", "--detach", "-d", "small:gpu0", "--each", "seed=1-5", "--", "true")
+	array := c.submit("run", "-n", "--detach", "-d", "small:gpu0", "--each", "seed=1-5", "--env", "SEED={seed}", "--", "true")
 	c.Eventually("the refusal of the last job", func() error {
 		if out := c.MustRC("why", "j-5"); !strings.Contains(out, "small could not start it: ") {
 			return errors.New(out)
@@ -119,7 +119,7 @@ func TestAnArrayAvoidsAHostWithoutItsDirectory(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"bare": 24}})
 	c.AddHost("bare", 2)
 	dir := c.Agent.TempDir(t)
-	array := c.submit("run", "-n", "--detach", "--select", "vram", "--cwd", dir, "--each", "seed=1-24", "--",
+	array := c.submit("run", "-n", "--detach", "--select", "vram", "--cwd", dir, "--each", "seed=1-24", "--env", "SEED={seed}", "--",
 		"sh", "-c", "until [ -e go ]; do sleep 0.05; done")
 	c.Eventually("three failures", func() error {
 		if out := c.MustRC("describe", array); !strings.Contains(out, "avoids") {

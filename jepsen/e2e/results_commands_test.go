@@ -67,7 +67,7 @@ func TestCommandsReportReplacedFilesOutsideOfTheOutput(t *testing.T) {
 	if err := json.Unmarshal([]byte(stderr), &final); err != nil || len(final.Work.Notes) != 1 {
 		t.Errorf("the final object is %s, error %v; want one note", stderr, err)
 	}
-	c.says(t, 0, []string{"and 2 others", "Fetch: rc fetch a-"}, append(from, "--results", "out", "--each", "n=1-3", "--", "touch", "g")...)
+	c.says(t, 0, []string{"and 2 others", "Fetch: rc fetch a-"}, append(from, "--results", "out", "--each", "n=1-3", "--env", "N={n}", "--", "touch", "g")...)
 
 	// rc mcp has the token of a client, and can repeat only the jobs of that token.
 	asClient := func(args ...string) string {

@@ -23,7 +23,7 @@ func TestADeletionReachesEveryJobOfAnArrayAndEveryRank(t *testing.T) {
 	c.waitFiles(far, "j-*/model", 0)
 
 	other := run("--select", "host=far")
-	array := run("--select", "host=far", "--each", "seed=1-3")
+	array := run("--select", "host=far", "--each", "seed=1-3", "--env", "SEED={seed}")
 	c.waitFiles(far, "j-*/model", 4)
 	c.says(t, 0, nil, "files", array, "--delete", "--as", "root")
 	c.waitFiles(far, "j-*/model", 1)

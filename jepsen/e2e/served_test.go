@@ -36,14 +36,14 @@ func TestAReportFetchesLargeMembersFromADrainedHost(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
 	c.AddHost("far", 4)
 	c.MustRC("settings", "max_bundle_bytes", "4096")
-	sweep := c.submit("run", "-n", "--detach", "--gpus", "1", "--each", "seed=1-8", "--results", "out", "--",
+	sweep := c.submit("run", "-n", "--detach", "--gpus", "1", "--each", "seed=1-8", "--env", "SEED={seed}", "--results", "out", "--",
 		"sh", "-c", "mkdir out; echo ${RC_DEVICE%:*} > out/host; head -c 100000 /dev/urandom > out/model; touch junk")
 	c.MustRC("wait", sweep)
 	c.MustRC("drain", "far")
 	const report = `echo $(sort -u from/*/out/host) $(find from/j-* -type f | wc -l) $(cat from/*/out/* | wc -c)`
 	c.wantOutput("box far 16 800032\n", "run", "-n", "--gpus", "1", "--from", sweep, "--", "sh", "-c", report)
 	c.wantOutput("box far 8 32\n", "run", "-n", "--gpus", "1", "--from", sweep+":out/host", "--", "sh", "-c", report)
-	c.desk(t).rc(0, `the nearest path is "out/model"`, "run", "--gpus", "1", "--from", sweep+":out/modle", "--", "true")
+	c.desk(t).rc(126, `the nearest path is "out/model"`, "run", "--gpus", "1", "--from", sweep+":out/modle", "--", "true")
 }
 
 func TestAFetchShowsItsProgressAndSurvivesItsLeaderAndBothAgents(t *testing.T) {

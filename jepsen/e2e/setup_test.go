@@ -75,7 +75,7 @@ func TestAFailedBuildFailsItsArrayOnceAndBlamesNoGPU(t *testing.T) {
 	d, run := c.toolProject(t)
 	builds := filepath.Join(c.SharedDir(), "builds")
 	text := "echo x >> " + builds + `; echo "no such" package; exit 9`
-	d.rc(1, "6 failed", run("--setup", text, "--each", "n=1-6", "--", "touch", "ran")...)
+	d.rc(1, "6 failed", run("--setup", text, "--each", "n=1-6", "--env", "N={n}", "--", "touch", "ran")...)
 	if data, _ := os.ReadFile(builds); string(data) != "x\n" {
 		t.Errorf("the array has built %d times, want once", len(data)/2)
 	}

@@ -123,7 +123,7 @@ func TestTwoTeamsAndAGuestShareMixedCards(t *testing.T) {
 	d.admin.types(0, "rc quota set '*' --max 1")
 	d.eve.types(77, "rc run --gpus 2 -- true").mentions("--preemptible")
 	release := filepath.Join(d.SharedDir(), "release")
-	sweep := fmt.Sprintf(`--gpus 1 --each n=1-4 -- sh -c 'until test -e "$0"; do sleep 0.05; done' %q`, release)
+	sweep := fmt.Sprintf(`--gpus 1 --env N={n} --each n=1-4 -- sh -c 'until test -e "$0"; do sleep 0.05; done' %q`, release)
 	ofEve, ofAnn := d.eve.detaches(sweep), d.ann.detaches(sweep)
 	for name, want := range map[string]string{"eve": "small", "ann": "eye eye small"} {
 		if got := d.placed(t, name); got != want {

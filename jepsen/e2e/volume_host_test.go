@@ -32,7 +32,7 @@ func TestEachKindOfJobMountsItsVolumes(t *testing.T) {
 	}
 
 	u.wants("rc run"+out+"sh step; rc again last --resume", "1\n2")
-	u.must("rc run --each n=1,2" + out + "sh step")
+	u.must("rc run --env N={n} --each n=1,2" + out + "sh step")
 	if got, want := c.onHost(box, "cd ~rc-ann/ckpt; echo $(cat step a-*/j-*/step; stat -c %U a-*)"), "2 1 1 rc-ann"; got != want {
 		t.Errorf("the volume has %q, want %q", got, want)
 	}

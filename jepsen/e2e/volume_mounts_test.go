@@ -30,7 +30,7 @@ func TestASweepAvoidsTheHostThatLacksItsVolume(t *testing.T) {
 	c.onHost(box, mount)
 
 	u.says(126, "rc run --volume data=/mnt/nfs/typo true", `box, far: volume "data" does not exist .*rc volume add data`)
-	u.must("rc run --each n=1-12 --volume data=/mnt/nfs/private:ro cat data/x")
+	u.must("rc run --env N={n} --each n=1-12 --volume data=/mnt/nfs/private:ro cat data/x")
 	c.awaitProblem(status, "host far cannot use")
 	if public := c.colleague("bob").must("rc status || true; rc hosts; rc describe far:gpu0 -o json; rc describe j-2 -o json"); strings.Contains(public, "private") {
 		t.Errorf("another user sees the directory: %s", public)
@@ -72,7 +72,7 @@ func TestOnlyTheJobsThatNeedADeadFileServerWait(t *testing.T) {
 	defer repair()
 
 	const run = "rc run --detach --volume data=/mnt/nfs/set "
-	killed, sweep := u.must(run+"true"), u.must(run+"--each n=1-5 cat data/x")
+	killed, sweep := u.must(run+"true"), u.must(run+"--env N={n} --each n=1-5 cat data/x")
 	u.wants("rc run echo other", "other")
 	c.awaitProblem(status, "/mnt/nfs is not responding on host box")
 	u.says(0, "rc why "+killed, `(?s)waits for a file server.*does\s+not\s+respond`)

@@ -41,7 +41,7 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	u.says(126, "rc run --volume gone=box:gone:outputs true", `rc volume add .*\n(?:rc: fetched.*\n)?exit`)
 	u.says(3, "rc cp src/a last:gone/", "does not exist on box")
 
-	u.says(0, "rc run --each n=1,2 sh step", `fetched 4 files .*: out/\n`)
+	u.says(0, "rc run --env N={n} --each n=1,2 sh step", `fetched 4 files .*: out/\n`)
 	u.wants("cat out/a-*/j-*/step; ls a-*", "1\n1\nmembers.csv")
 	member := u.must("ls out/a-* | head -1")
 	u.wants("rc files "+member+" out -o name; rc cp "+member+":out ../member/; cat ../member/out/step", "out/at-1/w\nout/step\n1")

@@ -15,7 +15,7 @@ func TestASweepAvoidsAFullGPUUntilItsProcessEnds(t *testing.T) {
 	h := Start(t, d, Options{Config: "devices: [{name: gpu0}]"})
 	h.WaitState("ready", "gpu0")
 	first := startGated(h)
-	array := h.MustRC("run", "--detach", "--each", "seed=1-3", "--", "true")
+	array := h.MustRC("run", "--detach", "--each", "seed=1-3", "--env", "SEED={seed}", "--", "true")
 	member := gated{h: h, id: "j-2"}
 	pid := fmt.Sprint("pid ", os.Getpid())
 	wantWaiting := func(when string) {

@@ -6,9 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
+	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/script"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -16,39 +19,99 @@ import (
 const maxSearched = 2000
 
 var (
-	sourceExtensions = strings.Fields(".py .ipynb .sh .bash .sbatch .yaml .yml .toml .jl .R .c .cc .cpp .cu .go .rs .mk")
+	sourceExtensions = strings.Fields(".py .ipynb .sh .bash .sbatch .yaml .yml .toml .jl .R .c .cc .cpp .cu .go .rs .mk .js .ts .lua .m .pl .java .slurm")
 	// anyAxis matches code that can depend on every axis: it uses the index, or computes a variable name.
 	anyAxis = lazyPattern(model.ArrayIndexEnv + `|` + model.EachEnv("") + `\W`)
+	// specialVariable matches the environment variables that rc, shells or common libraries interpret.
+	specialVariable = lazyPattern(`^(PATH|HOME|USER|SHELL|PWD|LANG|LANGUAGE|TERM|TZ|ENV|IFS|TE?MP|TMPDIR|CC|CXX|DEBUG|PORT|NNODES|WORLD_SIZE|(\w+_)?RANK)$` +
+		`|^(RCD?|CUDA|NCCL|OMP|LD|LC|HF|MASTER|SLURM)_|^PYTHON`)
 )
 
-// UnusedWarnings returns a warning for each list or table whose values never reach the program. texts are
-// the arguments, environment values and setup of the job. dir is the directory that is sent, or "".
-func (e *Each) UnusedWarnings(texts []string, dir string) (warnings []string) {
+// FindUnused returns the parameters that seem to have no effect, or nil: some jobs differ only in
+// values that the program never receives. A table can therefore have a column that only labels
+// its rows. texts are the arguments, environment values and setup of the job. dir is the directory
+// that is sent, or "".
+func (e *Each) FindUnused(texts []string, dir string) *Unused {
 	all := strings.Join(texts, "\n")
-	unused := slices.DeleteFunc(model.Dimensions(e.modelAxes()), func(axes []model.Axis) bool {
-		substituted := slices.ContainsFunc(axes, func(a model.Axis) bool { return strings.Contains(all, "{"+a.Name+"}") })
-		return substituted || len(axes[0].Values) < 2
-	})
-	search := func(code string) (more bool) {
-		unused = slices.DeleteFunc(unused, func(axes []model.Axis) bool { return readsAxis(code, axes) })
-		return len(unused) > 0
+	used := map[string]bool{}
+	for _, axis := range e.Axes {
+		used[axis.Name] = strings.Contains(all, "{"+axis.Name+"}")
 	}
-	if !search(all) {
+	dimensions := model.Dimensions(e.modelAxes())
+	unused := firstUnused(dimensions, used)
+	search := func(code string) (more bool) {
+		readsAll := anyAxis().MatchString(code)
+		for name, known := range used {
+			if !known && (readsAll || strings.Contains(code, model.EachEnv(name))) {
+				used[name] = true
+				unused = firstUnused(dimensions, used)
+			}
+		}
+		return unused != nil
+	}
+	if unused == nil || !search(all) {
 		return nil
 	}
 	for word := range strings.FieldsSeq(all) {
 		search(script.Call{File: word}.Head(".", nil))
 	}
 	searchSources(dir, search)
-	for _, axes := range unused {
-		name := axes[0].Name
-		warnings = append(warnings, fmt.Sprintf("every value of %s runs the same command; add {%[1]s} to the command, or read %s in your program", name, model.EachEnv(name)))
-	}
-	return warnings
+	return unused
 }
 
-func readsAxis(code string, axes []model.Axis) bool {
-	return anyAxis().MatchString(code) || slices.ContainsFunc(axes, func(a model.Axis) bool { return strings.Contains(code, model.EachEnv(a.Name)) })
+// firstUnused returns the parameters in which two rows of a list or table differ, although they agree
+// in all used parameters. It returns nil if there is none.
+func firstUnused(dimensions [][]model.Axis, used map[string]bool) *Unused {
+	for _, columns := range dimensions {
+		rows := map[string]int{} // by their used values
+		for row := range columns[0].Values {
+			key := ""
+			for _, column := range columns {
+				if used[column.Name] {
+					key += strconv.Quote(column.Values[row])
+				}
+			}
+			twin, found := rows[key]
+			if !found {
+				rows[key] = row
+				continue
+			}
+			var differing []string
+			for _, column := range columns {
+				if column.Values[row] != column.Values[twin] {
+					differing = append(differing, column.Name)
+				}
+			}
+			if differing != nil {
+				return &Unused{Names: differing}
+			}
+		}
+	}
+	return nil
+}
+
+// Unused lists the unused parameters in which two jobs differ: one list, or columns of one table.
+type Unused struct{ Names []string }
+
+// Refusal returns the error for a submission. The search can miss a use, and repetitions need none,
+// so the error ends with a way to submit anyway. setEnv formats the argument that sets a variable.
+func (u *Unused) Refusal(setEnv func(name, value string) string) error {
+	name := u.Names[len(u.Names)-1] // a column of labels usually comes first
+	placeholder := "{" + name + "}"
+	return &failure.Usage{Text: fmt.Sprintf("jobs that differ only in %s would run the same command; add %s to the command, or read %s in your program. ",
+		strings.Join(u.Names, " and "), placeholder, model.EachEnv(name)) +
+		textfmt.Step + "If your program reads it, or you want repetitions, add: " + setEnv(variableFor(name), placeholder)}
+}
+
+// variableFor returns the name of an environment variable that can be set to a parameter's values
+// without changing the behavior of other programs.
+func variableFor(parameter string) string {
+	name := strings.ToUpper(parameter)
+	_, isSet := os.LookupEnv(name)
+	if isSet || specialVariable().MatchString(name) {
+		return "SWEEP_" + name
+	}
+	return name
 }
 
 // searchSources passes the source files below root to search until it returns false. The order is

@@ -132,15 +132,16 @@ func TestTheToolRunReadsNoFileOfValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, in := range map[string]RunArgs{
-		"cannot read files": {ArrayArgs: ArrayArgs{Each: []string{"x= @" + file}}},
-		"table argument":    {ArrayArgs: ArrayArgs{Each: []string{"@" + file}}},
-		"only one line":     {ArrayArgs: ArrayArgs{Table: file}},
-		"table: line 3":     {ArrayArgs: ArrayArgs{Table: "x,y\n1,2\n3\n"}},
-		"has no name":       {ArrayArgs: ArrayArgs{Each: []string{"0-9"}}},
-		"require each":      {ArrayArgs: ArrayArgs{AtOnce: 2}},
-		"with in":           {ArrayArgs: ArrayArgs{Each: []string{"x=1"}}, In: "j-1"},
-		"not in cwd":        {ArrayArgs: ArrayArgs{Each: []string{"x=1"}}, Cwd: "/runs/{x}"},
-		"10000":             {ArrayArgs: ArrayArgs{Each: []string{"x=0-100", "y=0-99"}}},
+		"cannot read files":   {ArrayArgs: ArrayArgs{Each: []string{"x= @" + file}}},
+		"table argument":      {ArrayArgs: ArrayArgs{Each: []string{"@" + file}}},
+		"only one line":       {ArrayArgs: ArrayArgs{Table: file}},
+		"table: line 3":       {ArrayArgs: ArrayArgs{Table: "x,y\n1,2\n3\n"}},
+		"has no name":         {ArrayArgs: ArrayArgs{Each: []string{"0-9"}}},
+		"require each":        {ArrayArgs: ArrayArgs{AtOnce: 2}},
+		"with in":             {ArrayArgs: ArrayArgs{Each: []string{"x=1"}}, In: "j-1"},
+		"not in cwd":          {ArrayArgs: ArrayArgs{Each: []string{"x=1"}}, Cwd: "/runs/{x}"},
+		`"env":{"LR":"{lr}"}`: {ArrayArgs: ArrayArgs{Each: []string{"x=1,2", "lr=1,2"}}},
+		"10000":               {ArrayArgs: ArrayArgs{Each: []string{"x=0-100", "y=0-99"}}},
 	} {
 		in.Command, in.MaxRuntime = "echo {x}", "1h"
 		if _, err := Call(t.Context(), tools, tools.Run, in, func(string) {}); err == nil || !strings.Contains(err.Error(), want) {

@@ -226,7 +226,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 	if err := checkCommandTokens(in.Command, p.env()); err != nil {
 		return nil, err
 	}
-	members, warnings, err := in.members()
+	members, warnings, err := in.members(p)
 	if err != nil {
 		return nil, err
 	}

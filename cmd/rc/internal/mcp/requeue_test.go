@@ -12,7 +12,7 @@ import (
 func TestAnAgentChoosesWhatHappensAfterAStopOrAFailure(t *testing.T) {
 	tools, api := arrayTools(t)
 	in := EndArgs{Requeue: new(true), Preemptible: new(true)}
-	answer(t, tools, tools.Run, RunArgs{Command: "train", MaxRuntime: "1h", EndArgs: in, ArrayArgs: ArrayArgs{Each: []string{"seed=0-1"}}})
+	answer(t, tools, tools.Run, RunArgs{Command: "train {seed}", MaxRuntime: "1h", EndArgs: in, ArrayArgs: ArrayArgs{Each: []string{"seed=0-1"}}})
 	if job := api.requests[0].Job; !job.Requeue || !job.Preemptible || job.KeepSeconds != 0 {
 		t.Errorf("run: %+v", job)
 	}
