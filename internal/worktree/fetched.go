@@ -15,7 +15,7 @@ const fetchedMark = ".rc-fetched"
 // MarkFetched marks dir as downloaded results, so that List and Git skip it in the enclosing
 // project. The marker applies only while the directory is named after a job or job array.
 func MarkFetched(dir string) error {
-	const text = "rc created this directory and does not sync it. Delete this file to sync the directory.\n"
+	const text = "rc downloaded results into this directory, and treats it as ignored by git. Delete this file to stop that.\n"
 	// Use O_EXCL, because the job may have created a symlink with this name.
 	file, err := os.OpenFile(filepath.Join(dir, fetchedMark), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {

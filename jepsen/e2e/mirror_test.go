@@ -55,7 +55,7 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)ignored generated files are not sent to job arrays: out/.*\n1\n`)
 	u.says(0, "rc run --each n=1 true", `^rc: array a-`) // the rule is explained once
 	u.must("echo '!/out' >.rcignore; rc run --each n=1 grep 6 out/step; rm .rcignore")
-	u.says(0, "rc service set model --profile none --sync . --mirror --detach -- sleep {port} && rc service rm model", "with generated files: out/")
+	u.says(0, "rc service set model --profile none --sync . --mirror --detach -- sleep {port} && rc service rm model", "with generated files: .*out/")
 	u.wants("rm -r out; rc run sh step", "1")
 
 	u.says(0, "rc run --explain", `5 B  !/data/`)
@@ -71,7 +71,7 @@ func TestAMirrorSendsRenamedOutputsAndAdvisesOnIgnoredPaths(t *testing.T) {
 
 	u.wants("rc run --each n=1 sh step >&2; git status --short", "")
 	const advice = `will not receive it(?:\. |\n +)Send it: (.*)`
-	u.must(u.says(0, "rc service set model --detach -- echo {port} a-*/j-*/out && rc service rm model", advice))
+	u.says(0, "rc service set model --detach -- echo {port} a-*/j-*/out && rc service rm model", `^rc: service model is starting`) // without a warning
 	u.wants("rc run cat a-*/j-*/out/step", "1")
 
 	disk := t.TempDir() // the host has its own /tmp, so a job creates the same file there

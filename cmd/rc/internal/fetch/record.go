@@ -3,11 +3,14 @@ package fetch
 import (
 	"cmp"
 	"context"
+	"path"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/realpath"
 )
 
 // This file updates the project's mirror.Record during a fetch.
@@ -101,17 +104,17 @@ func (t *transfer) noteRivals(record *mirror.Record, names []string, postponed b
 // noteNoResults records that the job ran with --no-results, so that no submission suggests it for --from.
 func (t *transfer) noteNoResults(record *mirror.Record) {
 	if t.job.NoResults {
-		record.NoResults[mirror.JobOf(t.job)] = true
+		record.NoResults[t.writer()] = true
 	}
 }
 
 // expectSizes records the sizes of the results that await download, so that a submission can tell
 // whether they would fit in an upload.
 func (t *transfer) expectSizes(record *mirror.Record) {
-	self := mirror.JobOf(t.job)
+	self := t.writer()
 	for _, r := range t.results {
-		if record.Unfetched[r.name] == self {
-			record.ExpectSize(self, r.name, r.Bytes)
+		if name := t.inProject(r.name); record.Unfetched[name] == self {
+			record.ExpectSize(self, name, r.Bytes)
 		}
 	}
 }
@@ -208,35 +211,36 @@ func (t *transfer) settle(plan fetchplan.Plan, gone []string) {
 
 // addOutputs records the results that are in place as outputs, and remembers the contents of the others.
 func (t *transfer) addOutputs(record *mirror.Record) {
-	self := mirror.JobOf(t.job)
+	self := t.writer()
 	for _, r := range t.results {
-		known := record.Outputs[r.name]
+		name := t.inProject(r.name)
+		known := record.Outputs[name]
 		switch {
 		case r.at != r.name:
 			if r.moved {
 				record.Remember(self, r.contents, r.Bytes)
 			}
 		case r.Mode.IsDir():
-			record.Add(r.name, self, "")
+			record.Add(name, self, "")
 		case r.wasEdited():
-			record.Outputs[r.name] = mirror.Output{By: self, Contents: r.original, Code: known.Code}
+			record.Outputs[name] = mirror.Output{By: self, Contents: r.original, Code: known.Code}
 		case r.moved:
 			if r.planned().IsData() && known.Contents != "" {
 				record.AddPredecessor(self, known.By)
 			}
-			record.Add(r.name, self, r.contents)
+			record.Add(name, self, r.contents)
 		case known.Modified != r.Modified.UnixNano() || known.Size != r.Bytes: // the record was deleted or not saved
 			if contents, err := t.to.contentsOf(r.name); err == nil {
-				record.Add(r.name, self, contents)
+				record.Add(name, self, contents)
 			}
 		// The size and time are unchanged, but the download shows that the recorded contents are
 		// outdated.
 		case r.contents != "" && r.contents != known.Contents:
-			record.Add(r.name, self, r.contents)
+			record.Add(name, self, r.contents)
 		}
-		if output := record.Outputs[r.name]; r.at == r.name && output.By == self && t.isFinal(r) {
+		if output := record.Outputs[name]; r.at == r.name && output.By == self && t.isFinal(r) {
 			output.Final = true
-			record.Outputs[r.name] = output
+			record.Outputs[name] = output
 		}
 	}
 }
@@ -255,25 +259,47 @@ func (t *transfer) outdate(record *mirror.Record) {
 	}
 }
 
-// recordPlain records a fetch without --mirror, in a project whose other jobs use it.
-func (t *transfer) recordPlain(record *mirror.Record) (err error) {
+// writer returns the job or array that the record lists as the source of the results. An array's
+// files do not belong to its members: fetching a member alone writes other paths, and would take
+// these for files that the member has deleted.
+func (t *transfer) writer() mirror.Job {
 	self := mirror.JobOf(t.job)
-	if t.isArray() { // its files become outputs if the user copies them into place
-		for _, r := range t.results {
-			if r.moved {
-				record.Remember(mirror.Job{ID: r.JobID, SubmittedMS: self.SubmittedMS}, r.contents, r.Bytes)
-			}
+	self.ID = t.id
+	return self
+}
+
+// inProject converts a path in the destination, which for an array is a directory such as a-12/, to
+// a path in the project.
+func (t *transfer) inProject(name string) string { return path.Join(t.projectPrefix, name) }
+
+// recordArray records the fetch of an array, whose destination is below the current directory.
+func (t *transfer) recordArray(record *mirror.Record) error {
+	// Remembering the contents makes the files outputs wherever the user copies them.
+	for _, r := range t.results {
+		if r.moved && !r.isTable {
+			record.Remember(mirror.Job{ID: r.JobID}, r.contents, r.Bytes)
 		}
+	}
+	below, err := filepath.Rel(realpath.Of(t.origin.Dir), t.to.root.Name())
+	if inside := err == nil && filepath.IsLocal(below); !inside {
 		return nil
 	}
+	t.projectPrefix = filepath.ToSlash(below)
+	return t.recordPlain(record)
+}
+
+// recordPlain records a fetch without the rules of --mirror, in a project whose jobs use that flag.
+func (t *transfer) recordPlain(record *mirror.Record) (err error) {
+	self := t.writer()
 	t.addOutputs(record)
 	t.outdate(record)
 	postponed, here := map[string][]string{}, map[string]bool{}
 	for _, r := range t.results {
-		folder := r.planned().Folder()
-		here[r.name] = r.state == fetchplan.Present
+		name := t.inProject(r.name)
+		folder := mirror.FolderOf(name, r.Mode.IsDir())
+		here[name] = r.state == fetchplan.Present
 		if r.state == fetchplan.Postponed {
-			postponed[folder] = append(postponed[folder], r.name)
+			postponed[folder] = append(postponed[folder], name)
 		} else if postponed[folder] == nil {
 			postponed[folder] = []string{}
 		}

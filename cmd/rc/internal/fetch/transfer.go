@@ -57,7 +57,8 @@ type transfer struct {
 	hosts      *files.Transfers                 // shared by the listing and the download; may be nil
 	copy       func(context.Context, []*result) // pull, except in tests
 
-	endedMembers map[string]bool // the array members that finished before they were listed
+	endedMembers  map[string]bool // the array members that finished before they were listed
+	projectPrefix string          // an array's directory in the project; see recordArray
 
 	// Only for a volume:
 	finishedAt time.Time               // when the last rank or member finished; valid if ended
@@ -135,9 +136,13 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 		return err
 	}
 	t.apply(t.makePlan())
-	t.results = slices.DeleteFunc(t.results, func(r *result) bool { return r.isTable })
+	defer func() { t.results = slices.DeleteFunc(t.results, func(r *result) bool { return r.isTable }) }()
 	if mirror.Exists(t.origin.Dir) { // other jobs in this project use --mirror
-		err := mirror.Update(ctx, t.origin.Dir, t.Note, t.recordPlain)
+		record := t.recordPlain
+		if t.isArray() {
+			record = t.recordArray
+		}
+		err := mirror.Update(ctx, t.origin.Dir, t.Note, record)
 		if !errors.Is(err, mirror.ErrUntrusted) { // this fetch does not need the record
 			return err
 		}

@@ -186,6 +186,7 @@ func (o *Outgoing) warnOfStaleSources(r *Record, tree *worktree.Tree) {
 	if strings.Join(o.Sources, "") == "" {
 		return
 	}
+	r, tree = r.withoutSweeps(tree)
 	needed := o.unsendable(r, tree)
 	for _, f := range needed {
 		for _, name := range slices.Sorted(maps.Keys(f.files)) {
@@ -255,7 +256,16 @@ func (e *Refusal) Error() string { return e.Why + ". " + textfmt.Steps(e.Ways...
 // refuse returns a *Refusal that lists remedies, starting with those in ways. The remedies cover every
 // folder that cannot be uploaded, so that following one does not lead to another refusal.
 func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...string) error {
+	awaitsSweep := slices.ContainsFunc(r.unfetched(tree).joined().jobs(), Job.IsArray)
+	var forSweeps []string
+	if awaitsSweep || !o.fits(tree) {
+		forSweeps = waysWithoutSweeps(tree)
+	}
+	r, tree = r.withoutSweeps(tree)
 	needed := o.unsendable(r, tree)
+	if len(slices.DeleteFunc(slices.Clone(needed), o.names)) == 0 && forSweeps != nil {
+		return &Refusal{Why: why, Ways: append(ways, forSweeps...)}
+	}
 	plan := o.Advisor.newVolumePlan(tree, r.IsOutput)
 	for _, name := range slices.Sorted(maps.Keys(r.unfetched(tree).joined().files)) {
 		plan.add(name, true)
@@ -266,7 +276,7 @@ func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...st
 	if from := r.fromFlags(needed, tree); from != "" {
 		ways = append(ways, "Use it in the cluster: "+from)
 	}
-	return &Refusal{Why: why, Ways: append(ways, r.waysWithout(needed, tree)...)}
+	return &Refusal{Why: why, Ways: slices.Concat(ways, forSweeps, r.waysWithout(needed, tree))}
 }
 
 // fromFlags returns the --from flags that provide the needed files from the cluster, plus

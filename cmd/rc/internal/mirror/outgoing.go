@@ -97,6 +97,7 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 	_, offset := time.Now().Zone()
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
 	if o.Array {
+		withholdSweeps(tree)
 		if left := r.foldersOf(tree, func(e worktree.Entry) bool { return e.Mirrored }); len(left) > 0 {
 			o.Notes = append(o.Notes, "ignored generated files are not sent to job arrays: "+describe(left)+
 				", so that no job resumes an earlier run; to send an input, add a line such as !/data to .rcignore")

@@ -135,7 +135,7 @@ func compareIDs(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cm
 func (f *finder) awaitedJobs() map[string]mirror.Job {
 	jobs := map[string]mirror.Job{}
 	for name, by := range f.record.Unfetched {
-		if f.entry.Contains(name) {
+		if f.entry.Contains(name) && !by.IsArray() {
 			jobs[by.ID] = by
 		}
 	}
