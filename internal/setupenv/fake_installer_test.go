@@ -1,6 +1,7 @@
 package setupenv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -41,9 +42,22 @@ func fakeInstaller(args []string) error {
 		return errors.New(text)
 	}
 	env := os.Getenv("RC_ENV")
+	if name := args[len(args)-1]; slices.Contains(args, "uninstall") {
+		return errors.Join(os.RemoveAll(filepath.Join(env, fakeSite, name+".dist-info")), os.RemoveAll(filepath.Join(env, "has", name)))
+	}
 	var wanted []string
 	var overrides string
-	chosen := map[string]string{}
+	chosen, constraints := map[string]string{}, map[string]string{}
+	constrain := func(files string) {
+		for file := range strings.FieldsSeq(files) {
+			text, _ := os.ReadFile(file)
+			for pin := range strings.FieldsSeq(string(text)) {
+				name, version, _ := strings.Cut(pin, "==")
+				constraints[name] = version
+			}
+		}
+	}
+	constrain(os.Getenv(strings.ToUpper(filepath.Base(os.Args[0])) + "_CONSTRAINT"))
 	for i := slices.Index(args, "install") + 1; i > 0 && i < len(args); i++ {
 		option, value, joined := strings.Cut(args[i], "=")
 		switch {
@@ -54,6 +68,8 @@ func fakeInstaller(args []string) error {
 			value = args[i]
 		}
 		switch option {
+		case "--constraint":
+			constrain(value)
 		case "--override":
 			text, _ := os.ReadFile(value)
 			overrides = string(text)
@@ -71,13 +87,15 @@ func fakeInstaller(args []string) error {
 	}
 	for i := 0; i < len(wanted); i++ {
 		name, version, _ := strings.Cut(wanted[i], "==")
-		satisfied := chosen[name] != "" || (version == "" && exists(filepath.Join(env, "has", name)))
+		version = cmp.Or(version, constraints[name])
+		has, _ := os.ReadFile(filepath.Join(env, "has", name))
+		satisfied := chosen[name] != "" || (version == "" && has != nil) || (wanted[i] == name && string(has) == name+"=fork ")
 		if satisfied || strings.Contains(overrides, name+" ;") {
 			continue
 		}
 		at := slices.IndexFunc(fakeIndex, func(r [3]string) bool { return r[0] == name && strings.HasPrefix(r[1], version) })
 		if at < 0 || (name == fakeSource && slices.Contains(args, "--only-binary")) {
-			return errors.New("error: No solution found for " + name)
+			return errors.New("error: No solution found for " + name + "==" + version)
 		}
 		chosen[name] = fakeIndex[at][1]
 		if required := fakeIndex[at][2]; required != "" && !slices.Contains(args, "--no-deps") {

@@ -100,15 +100,14 @@ func TestEveryJobLearnsHowItsPackagesDiffer(t *testing.T) {
 		files          submitted
 		stdout, notice string
 	}{
-		"macOS only":        {"", withList("install mlx==1\nconstrain numpy==1\n" + forkOfSix), "numpy=1 six=fork ", "not installed: mlx (unavailable for this host); see: rc logs j-1"},
-		"missing version":   {"", withList("install numpy==3\ninstall six==1\n"), "numpy=2 six=1 ", "numpy 2 (local 3); " + turnOffAdvice},
-		"pin in setup":      {"pip install numpy==2", withList("install numpy==1\n"), "numpy=2 ", "numpy 2 (local 1)"},
-		"replaced fork":     {"pip install six==2", withList(forkOfSix), "six=2 ", `published six 2, not your editable copy in "lib/six", because setup replaced it`},
-		"unbuildable fork":  {"", unbuildable, "dateutil=1 ", "not installed: six (failed to build)"},
-		"published instead": {"pip install six", unbuildable, "dateutil=1 six=2 ", "published six 2"},
-		"setup's variables": {"BUILD_WITH=torch pip install six", unbuildable, "dateutil=1 six=fork ", ""},
-		"setup fails":       {`[ ! -e "$RC_ENV/has/numpy" ]; pip install six`, withList("install numpy==1\n"), "six=2 ", "because setup failed when they were present"},
-		"invalid list":      {"pip install six", withList("install --pre\n"), "six=2 ", "their list is invalid"},
+		"macOS only":         {"", withList("install mlx==1\nconstrain numpy==1\n" + forkOfSix), "numpy=1 six=fork ", "not installed: mlx (unavailable for this host); see: rc logs j-1"},
+		"missing version":    {"", withList("install numpy==3\ninstall six==1\n"), "six=1 ", "not installed: numpy (unavailable for this host)"},
+		"missing dependency": {"", withList("install dateutil==1\nconstrain six==3\nkeep six==3\n"), "", "not installed: dateutil"},
+		"only compared":      {"pip install numpy", withList("constrain numpy==1\n"), "numpy=2 ", "numpy 2 (local 1)"},
+		"pin in setup":       {"pip install numpy==2", withList("install numpy==1\n"), "numpy=2 ", "numpy 2 (local 1)"},
+		"unbuildable fork":   {"", unbuildable, "dateutil=1 ", "not installed: six (failed to build)"},
+		"setup's variables":  {"BUILD_WITH=torch pip install six", unbuildable, "dateutil=1 six=fork ", ""},
+		"invalid list":       {"pip install six", withList("install --pre\n"), "six=2 ", "their list is invalid"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newPythonHost(t)

@@ -90,7 +90,7 @@ func pipSettings() map[string]string {
 		readSettings(string(text), sections)
 	}
 	all := map[string]string{}
-	for _, name := range []string{"index-url", "extra-index-url", "find-links", "no-index", "trusted-host", "cert", "proxy"} {
+	for _, name := range []string{"index-url", "extra-index-url", "find-links", "no-index", "trusted-host", "cert", "proxy", "constraint"} {
 		variable := os.Getenv("PIP_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
 		all[name] = strings.Join(strings.Fields(cmp.Or(variable, sections["[install]"][name], sections["[global]"][name])), " ")
 	}
