@@ -157,7 +157,7 @@ func TestTheListOfPackagesNeverReachesTheCheckout(t *testing.T) {
 	// The package list does not appear in the job's git status, and does not become a result even
 	// if the job touches it.
 	d.prints("install six==1.16.0", "", "run", "-n", "--mirror", "--local-packages", "--env", c.withoutPython(t), "--", "sh", "-ec",
-		"PATH=/usr/bin:/bin; git status --short; tail -1 "+packagelist.FileName+"; touch "+packagelist.FileName+" result")
+		"PATH=/usr/bin:/bin; git status --short; grep ^install "+packagelist.FileName+"; touch "+packagelist.FileName+" result")
 	if about := d.rc(0, "", "describe", "j-1"); !strings.Contains(about, "(not modified)") {
 		t.Errorf("the commit counts as modified:\n%s", about)
 	}
@@ -175,7 +175,7 @@ func TestTheListOfPackagesNeverReachesTheCheckout(t *testing.T) {
 	// The MCP tools send the same list.
 	path := c.withoutPython(t)
 	startAgentWith(t, c.Env(AdminToken)).must("succeeded", "run",
-		`{"command":"[[ $(cat %s) = *six==1.16.0 ]]","sync":%q,"local_packages":true,"env":{"PATH":%q},"max_runtime":"1h"}`, packagelist.FileName, d.dir, strings.TrimPrefix(path, "PATH="))
+		`{"command":"[[ $(cat %s) = *six==1.16.0* ]]","sync":%q,"local_packages":true,"env":{"PATH":%q},"max_runtime":"1h"}`, packagelist.FileName, d.dir, strings.TrimPrefix(path, "PATH="))
 	if status := sh("git status --short"); status != "?? result" {
 		t.Errorf("git status of the checkout:\n%s", status)
 	}
@@ -201,4 +201,18 @@ func TestAnUnpinnedRequirementGetsItsLocalVersionOrFork(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.prints("2.0", "", train...)
+}
+
+func TestSetupGetsTheLocalVersionAndOwnCopyOrFails(t *testing.T) {
+	t.Parallel()
+	d, sh := Start(t, bin, Options{Controllers: 1, Devices: 1}).localProject(t)
+	train := []string{"run", "-n", "--profile", "listed", "--", "python", "train.py"}
+	// With a source of its own, rc installs nothing. The build of lib needs the other version.
+	d.write("requirements.txt", "--no-index\ngreeting\n./lib\n")
+	d.write("lib/pyproject.toml", pyproject(`"setuptools", "wheel", "greeting==2.0"`, "setuptools.build_meta", "[project]\nname = 'lib'\nversion = '1'\n"))
+	d.prints("1.0", "", train...)
+
+	sh(`cp "$PIP_FIND_LINKS"/greeting-1.0-*.whl .; pip install --force-reinstall ./greeting-1.0-*.whl`)
+	d.write("requirements.txt", "greeting\n")
+	d.rc(1, "installed the published greeting 1.0", append([]string{"run", "--no-local-packages"}, train[1:]...)...)
 }

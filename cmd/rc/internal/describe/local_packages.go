@@ -16,7 +16,9 @@ type LocalPackages struct {
 	CompareOnly string   `json:"compare_only,omitempty"`
 	Install     []string `json:"install,omitempty"`     // requirements, such as numpy==2.1.0
 	Editable    []string `json:"editable,omitempty"`    // directories of the upload
-	Constraints []string `json:"constraints,omitempty"` // versions of their dependencies
+	Constraints []string `json:"constraints,omitempty"` // versions that other packages must have
+	// Own are the packages that the job must not take from an index.
+	Own []string `json:"own,omitempty"`
 	// Undeclared are the top-level packages that the setup does not list. With CompareOnly, the job may
 	// lack them, and AddLine is the line for the setup that installs them.
 	Undeclared []string         `json:"undeclared,omitempty"`
@@ -60,6 +62,7 @@ func (p *LocalPackages) Text() string {
 	if n := len(p.Constraints); n > 0 {
 		row("pin", "the versions of "+textfmt.Count(n, "other package"))
 	}
+	row("own copies", p.Own...)
 	row("undeclared", p.Undeclared...)
 	if p.AddLine != "" {
 		fmt.Fprintf(&b, "  %-10s  %s\n", "setup line", human.Clean(p.AddLine)) // unwrapped, for pasting

@@ -122,9 +122,7 @@ func (a packageAdvisor) forLeftOut(problem string, p python.LocalPackage) string
 // repository. It never suggests the package's name, which on an index may belong to a stranger.
 func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) string {
 	if p.Dir == "" {
-		return problem + ". " + textfmt.Steps(
-			"You installed "+p.Name+" from a file or URL, which rc does not pass on",
-			"Find that source with pip freeze, and install from it in "+a.setupName())
+		return problem + ". " + textfmt.Steps("Your "+p.Name+" is from a file or URL, or is a private build") + textfmt.Steps(p.Steps...)
 	}
 	inProject, err := filepath.Rel(a.top, p.Dir)
 	if err != nil || !filepath.IsLocal(inProject) {
@@ -143,6 +141,21 @@ func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) string
 		return a.withSteps(problem, install)
 	}
 	return problem + ". " + textfmt.Steps("It is your own package", capitalized(install))
+}
+
+// forOwnCopies returns the advice for a build that the host failed because its setup does not
+// install the user's own copies, or "". Only this machine knows where they are from.
+func (a packageAdvisor) forOwnCopies(log string) string {
+	var names, steps []string
+	for _, p := range a.plan().Installed {
+		if p.Direct && strings.Contains(log, packagelist.NotOwnCopy+p.Name+",") {
+			names, steps = append(names, p.Name), append(steps, p.Steps...)
+		}
+	}
+	if names == nil {
+		return ""
+	}
+	return "the job needs your own copy of " + strings.Join(names, ", ") + ". " + textfmt.Steps(steps...)
 }
 
 // installDirectory returns the step that makes the setup install a directory of the project.

@@ -29,7 +29,7 @@ func withEnvironment() machine {
 				{Name: "acme-ignored", Direct: true, Editable: true, Dir: root + "/vendor/x"},
 				{Name: "acme-outside", Direct: true, Editable: true, Dir: home + "/other"},
 				{Name: "acme-app", Direct: true, Editable: true, Dir: root + "/app", Path: "app"},
-				{Name: "acme-git", Direct: true},
+				{Name: "acme-git", Direct: true, Steps: []string{"pip install git+URL"}},
 			},
 			Undeclared: []packagelist.Package{{Name: "ruamel-yaml"}, {Name: "tqdm"}},
 			LeftOut:    []python.LeftOut{{Name: "plugin", Reason: "requires acme-git"}, {Name: "acme-app", Reason: "requires acme-git"}},
@@ -61,7 +61,7 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 		{output: noModule + "'app'", want: "uv pip install -e ./app --no-deps", never: key},
 		{output: noModule + "'ignored'", want: ".rcignore: !/vendor/x/", never: key},
 		{output: noModule + "'outside'", want: "/home/ann/other", never: "requirements.txt"},
-		{output: noModule + "'private'", want: "file or URL", never: "requirements.txt"},
+		{output: noModule + "'private'", want: "pip install git+URL", never: "requirements.txt"},
 		{output: noModule + "'absent'", got: true, want: "local pip install"},
 		{output: noModule + "'absent'", want: "add absent to", never: key},
 		{output: noModule + "'numpy.old'", want: key},
@@ -84,6 +84,19 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 		got := textfmt.StepsInline(m.diagnose(f).Advice)
 		if !strings.Contains(got, c.want) || (c.want == "" && got != "") || (c.never != "" && strings.Contains(got, c.never)) {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestARefusedBuildGetsTheLineThatInstallsTheOwnCopy(t *testing.T) {
+	for message, want := range map[string]string{
+		packagelist.NotOwnCopy + "acme-git, but requests that name": "the job needs your own copy of acme-git. pip install git+URL",
+		packagelist.NotLocalVersion + "numpy==1.26.4":               "",
+	} {
+		f := failed("python t.py", "No solution found\nrc: "+message)
+		f.Job.Setup, f.Job.SetupFailed = "uv pip install -r requirements.txt", true
+		if got := textfmt.StepsInline(withEnvironment().diagnose(f).Advice); got != want {
+			t.Errorf("%s: got %q, want %q", message, got, want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"rcd/cmd/rc/internal/python"
 	"rcd/internal/nospace"
+	"rcd/internal/packagelist"
 	"rcd/internal/script"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -272,6 +273,10 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 	// Check this first, because a full disk can also cause the errors below.
 	if advice := a.spaceAdvice(output); advice != "" {
 		return advice
+	}
+	// The host has explained these failures. The advice below, to unpin a package, could install a stranger's.
+	if log := a.local.Log; strings.Contains(log, packagelist.NotOwnCopy) || strings.Contains(log, packagelist.NotLocalVersion) {
+		return a.forOwnCopies(log)
 	}
 	if advice := a.localPathAdvice(output); advice != "" {
 		return advice

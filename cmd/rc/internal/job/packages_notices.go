@@ -66,8 +66,7 @@ func packageNotes(plan python.PackagePlan, project string) (notes []PackageNote)
 	}
 	var left []string
 	for _, p := range plan.LeftOut {
-		inWarnings := slices.ContainsFunc(plan.Installed, func(local python.LocalPackage) bool { return local.Name == p.Name && local.Editable })
-		if !p.Declared && !inWarnings && len(left) < maxNamed {
+		if !p.Declared && len(left) < maxNamed {
 			left = append(left, inSteps(p.Name+" "+p.Reason))
 		}
 	}
@@ -91,14 +90,21 @@ func someOf(names []string) string {
 // explainPackages returns the plan for --explain.
 func explainPackages(plan python.PackagePlan) *describe.LocalPackages {
 	e := &describe.LocalPackages{Environment: plan.Environment, CompareOnly: plan.CompareOnly}
+	own := plan.List.OwnLines()
 	for _, p := range plan.List {
 		switch p.Role {
 		case packagelist.TopLevel:
 			e.Install = append(e.Install, p.Pin())
 		case packagelist.Editable:
 			e.Editable = append(e.Editable, p.Path)
-		case packagelist.Dependency:
-			e.Constraints = append(e.Constraints, p.Pin())
+		case packagelist.Dependency, packagelist.Kept:
+			// Without packages to install, the host only compares the versions of dependencies.
+			binds := p.Role == packagelist.Kept || plan.List.Installs()
+			if binds && !slices.Contains(e.Install, p.Pin()) && !slices.Contains(e.Constraints, p.Pin()) && !slices.Contains(own, p) {
+				e.Constraints = append(e.Constraints, p.Pin())
+			}
+		case packagelist.Own:
+			e.Own = append(e.Own, p.Name)
 		}
 	}
 	for _, p := range plan.Undeclared {

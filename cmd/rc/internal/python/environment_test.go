@@ -80,7 +80,7 @@ func TestAJobGetsTheEnvironmentThatItsCommandUsesLocally(t *testing.T) {
 func TestAScriptHasNoRivalIfTheChoiceDoesNotAffectTheJob(t *testing.T) {
 	for name, change := range map[string]func(l *laptop){
 		"the same packages": func(l *laptop) { l.Setenv("VIRTUAL_ENV", l.addEnvironment("../envs/copy", "six 1.0")) },
-		"a lock file":       func(l *laptop) { l.write("uv.lock", "") },
+		"a lock file":       func(l *laptop) { l.write("uv.lock", ""); l.Setup = "uv sync" },
 		"the key is off":    func(l *laptop) { l.Enabled = false },
 	} {
 		l := newLaptop(t)

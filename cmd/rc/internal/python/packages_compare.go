@@ -22,7 +22,7 @@ import (
 var (
 	lockFiles = []string{uvLock, pylockFile, "poetry.lock", "pdm.lock", "Pipfile.lock", "pixi.lock", pixiFile, "conda-lock.yml"}
 	// sourceSettings choose where packages come from, as options, variables or keys of pip and uv.
-	sourceSettings = []string{"i", "index-url", "extra-index-url", "index", "default-index", "no-index", "f", "find-links", "torch-backend"}
+	sourceSettings = []string{"i", "index-url", "pypi-url", "extra-index-url", "index", "default-index", "no-index", "f", "find-links", "torch-backend"}
 	// publicIndexes are the spellings of the default index.
 	publicIndexes = []string{"https://pypi.org/simple", "https://pypi.python.org/simple"}
 	// systemConfigDirs contain the settings for all users of Linux and macOS.

@@ -2,7 +2,6 @@ package python
 
 import (
 	"cmp"
-	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,68 +10,21 @@ import (
 
 	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/venv"
+	"rcd/internal/packagelist"
 	"rcd/internal/textfmt"
 )
 
-// This file warns about editable packages whose local code a job will not run.
+// This file finds out whether a job can run the code of an editable package.
 
-// DependenciesAdvice follows the advice to install a package with --no-deps.
-const DependenciesAdvice = "Install its dependencies in setup too, each from its own source"
-
-// editableWarnings returns at most one warning for each package. installs is whether the host
-// installs the local packages, and suggestKey whether to advise turning that on.
-func (g *packageGraph) editableWarnings(installs, suggestKey bool) (warnings []string) {
+// imageWarnings names the editable packages that the setup of a container job does not install. The
+// image may have published copies, which the host does not check.
+func (g *packageGraph) imageWarnings() (warnings []string) {
 	for _, p := range g.packages {
-		if p.Origin != venv.Editable {
-			continue
-		}
-		if steps := g.editableProblem(p, installs, suggestKey); steps != nil {
-			warnings = append(warnings, "the job will not have your editable copy of "+p.Name+". "+textfmt.Steps(steps...))
+		if p.Origin == venv.Editable && !g.provided[p.Name] && !g.importsDirectly(p) && !packagelist.Accepts(g.Setup, p.Name) {
+			warnings = append(warnings, "the job will not have your editable copy of "+p.Name+". "+textfmt.Steps(g.ownCopySteps(p)...))
 		}
 	}
 	return warnings
-}
-
-// editableProblem returns lines that say why the job lacks the package's local code and what to do,
-// or nil.
-func (g *packageGraph) editableProblem(p *venv.Package, installs, suggestKey bool) []string {
-	install, bySetup := g.setup.installOf(p)
-	_, clonedByPip := localpath.Below(resolved(g.environment), p.Dir) // -e git+URL
-	switch {
-	case install.absolute || (clonedByPip && g.provided[p.Name]):
-		return nil
-	case g.Top == "" && g.importsDirectly(p): // the job runs in this directory, on a shared file system
-		return nil
-	case g.uploadedProject(p.Dir) == "":
-		return append([]string{"It is in " + g.describeMissing(p.Dir)}, g.adviseUpload(p.Dir)...)
-	case g.importsDirectly(p):
-		return nil
-	}
-	relative, _ := localpath.Below(g.setup.lastDir, p.Dir)
-	lastLine := "this line at the end of setup: " + installerOf(g.Setup) + " -e " + textfmt.ShellWord(relative)
-	switch {
-	case bySetup:
-	case g.leftOut[p.Name] != "":
-		// Without --no-deps, the installer would ask the index for a package that may be private.
-		return []string{"It " + g.leftOut[p.Name], "Add " + lastLine + " --no-deps", DependenciesAdvice}
-	case !installs && suggestKey:
-		return []string{"Use --local-packages, or set local-packages: true in .rc.yaml", "Or add " + lastLine}
-	case !installs:
-		return []string{"Add " + lastLine}
-	}
-	for _, pin := range g.setup.pins {
-		if pin.Name != p.Name || pin.Conditional || pin.step <= install.step {
-			continue
-		}
-		switch {
-		case pin.FromURL || pin.reinstall:
-			return []string{pin.where + " installs another copy", "Remove " + p.Name + " there", "Or add " + lastLine}
-		case !satisfies(p.Version, pin.Specifier):
-			cause := fmt.Sprintf("%s requires %q, but yours is %s", pin.where, p.Name+pin.Specifier, p.Version)
-			return []string{cause, "Change that requirement", "Or add " + lastLine}
-		}
-	}
-	return nil
 }
 
 // describeMissing names a project directory that the job does not receive, and says why.

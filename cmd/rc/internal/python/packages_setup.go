@@ -34,6 +34,11 @@ var (
 	// with ".".
 	currentDirectory = strings.NewReplacer("/${PROJECT_ROOT}", ".", "${PROJECT_ROOT}", ".", "{root:uri}", ".", "${PWD}", ".", "$PWD", ".")
 	reinstallOptions = []string{"-U", "--upgrade", "--force-reinstall", "--reinstall", "-I", "--ignore-installed"}
+	// pipOptions are the long options of pip install that matter here. pip accepts any prefix of one.
+	pipOptions = []string{"--requirement", "--constraint", "--editable", "--index-url", "--extra-index-url", "--no-index",
+		"--find-links", "--upgrade", "--force-reinstall", "--ignore-installed", "--target", "--no-binary", "--only-binary"}
+	// joinedFlags matches short options without a value that precede another, as in -qr.
+	joinedFlags = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-([qvUI])([a-zA-Z].*)`) })
 )
 
 // setupContents is what a setup and its files install.
@@ -56,15 +61,13 @@ type setupContents struct {
 type setupPin struct {
 	venv.Requirement
 	where     string // "setup" or the name of a file
-	step      int
 	reinstall bool
 }
 
 // pathInstall is an installation from a directory.
 type pathInstall struct {
-	extras   []string
-	step     int
-	absolute bool // the directory is on the host
+	extras []string
+	step   int
 }
 
 func newSetupContents(project string) *setupContents {
@@ -74,6 +77,9 @@ func newSetupContents(project string) *setupContents {
 func readSetup(s Submission) *setupContents {
 	c := newSetupContents(s.Dir)
 	start := cmp.Or(s.Top, s.Dir)
+	for _, name := range []string{"PIP_CONSTRAINT", "UV_CONSTRAINT"} {
+		c.readConstraintVariable(name, s.Env[name], start)
+	}
 	c.readScript(s.Setup, start, "setup")
 	outsideSubshells := regexp.MustCompile(`\([^()]*\)`).ReplaceAllString(withoutComments(s.Setup), "")
 	c.lastDir = start
@@ -113,6 +119,7 @@ func (c *setupContents) readScript(text, start, where string) {
 	text = withoutComments(text)
 	for _, m := range variableAssignment().FindAllStringSubmatch(text, -1) {
 		c.noteSetting(where, m[1], m[2])
+		c.readConstraintVariable(m[1], strings.Trim(m[2], `"'`), start)
 	}
 	for _, call := range script.Calls([]string{"sh", "-c", text}) {
 		c.step++
@@ -126,9 +133,45 @@ func (c *setupContents) readScript(text, start, where string) {
 	}
 }
 
+// readConstraintVariable reads the files in PIP_CONSTRAINT or UV_CONSTRAINT, and ignores other variables.
+func (c *setupContents) readConstraintVariable(name, value, dir string) {
+	if name != "PIP_CONSTRAINT" && name != "UV_CONSTRAINT" {
+		return
+	}
+	for file := range strings.FieldsSeq(currentDirectory.Replace(value)) {
+		file = c.locate(dir, file)
+		c.readRequirements(file, dir, false)
+		delete(c.visited, file) // a command may also install it
+	}
+}
+
+// spellOut returns an installer's arguments with each option as a word of its own, and in full.
+func spellOut(args []string) (words []string) {
+	for i, word := range args {
+		for m := joinedFlags().FindStringSubmatch(word); m != nil; m = joinedFlags().FindStringSubmatch(word) {
+			words, word = append(words, "-"+m[1]), "-"+m[2]
+		}
+		option, value, _ := strings.Cut(word, "=")
+		if value == "" && i+1 < len(args) {
+			value = args[i+1]
+		}
+		// For uv, --extra is an option of its own, whose value is a name.
+		isFull := slices.Contains(valueOptions, option) && (option != "--extra" || !strings.ContainsAny(value, "/$"))
+		full := slices.DeleteFunc(slices.Clone(pipOptions), func(full string) bool { return !strings.HasPrefix(full, option) })
+		if strings.HasPrefix(option, "--") && !isFull && len(full) == 1 {
+			word = full[0] + word[len(option):]
+		}
+		words = append(words, word)
+	}
+	return words
+}
+
 func (c *setupContents) readCommand(words []string, dir, where string) {
 	has := func(word string) bool { return slices.Contains(words, word) }
 	isPip := slices.ContainsFunc(words, func(word string) bool { return strings.TrimRight(word, ".0123456789") == "pip" })
+	if isPip {
+		words = spellOut(words)
+	}
 	c.reinstall = slices.ContainsFunc(reinstallOptions, has)
 	switch {
 	case isPip && has("config") && has("set"):
@@ -230,7 +273,7 @@ func (c *setupContents) readRequirements(file, dir string, installs bool) {
 		case option == "-e" || option == "--editable": // the path may contain spaces
 			c.readEditable(strings.Trim(value, `"' `), dir, name)
 		case strings.HasPrefix(line, "-"):
-			c.readArguments(strings.Fields(line), dir, filepath.Dir(file), name, installs)
+			c.readArguments(spellOut(strings.Fields(line)), dir, filepath.Dir(file), name, installs)
 		case line != "":
 			requirement, _, _ := strings.Cut(line, " --") // such as --hash
 			c.readTarget(requirement, dir, name, installs)
@@ -260,7 +303,7 @@ func (c *setupContents) readTarget(target, dir, where string, installs bool) {
 	// pip reads a bare name as a package, even beside a directory of that name.
 	if mayBePath := !byName || r.FromURL; mayBePath && location != "" {
 		if project := c.locate(dir, location); isProject(project) || path.IsAbs(location) {
-			c.installProject(project, pathInstall{extras: slices.Concat(r.Extras, venv.Names(extras)), absolute: path.IsAbs(location)})
+			c.installProject(project, pathInstall{extras: slices.Concat(r.Extras, venv.Names(extras))})
 			return
 		}
 	}
@@ -278,7 +321,7 @@ func (c *setupContents) readTarget(target, dir, where string, installs bool) {
 	if installs {
 		c.named = append(c.named, r)
 	}
-	c.pins = append(c.pins, setupPin{Requirement: r, where: where, step: c.step, reinstall: c.reinstall && installs})
+	c.pins = append(c.pins, setupPin{Requirement: r, where: where, reinstall: c.reinstall && installs})
 }
 
 func isProject(dir string) bool {
@@ -320,7 +363,7 @@ func (c *setupContents) readDependencies(dir string, extras []string) {
 	c.readUVSources(dir)
 }
 
-// readUVSources reads the dependencies that uv installs from a directory.
+// readUVSources reads the dependencies that uv does not take from an index.
 func (c *setupContents) readUVSources(dir string) {
 	var file struct {
 		Tool struct {
@@ -331,7 +374,11 @@ func (c *setupContents) readUVSources(dir string) {
 	for _, name := range slices.Sorted(maps.Keys(file.Tool.UV.Sources)) {
 		source, _ := file.Tool.UV.Sources[name].(map[string]any)
 		if location, isPath := source["path"].(string); isPath {
-			c.installProject(c.locate(dir, location), pathInstall{absolute: path.IsAbs(location)})
+			c.installProject(c.locate(dir, location), pathInstall{})
+		}
+		if source["git"] != nil || source["url"] != nil || source["path"] != nil {
+			r := venv.Requirement{Name: packagelist.Normalize(name), FromURL: true}
+			c.pins = append(c.pins, setupPin{Requirement: r, where: pyprojectFile})
 		}
 		if source["workspace"] == true {
 			c.members[packagelist.Normalize(name)] = true
@@ -366,7 +413,7 @@ func (c *setupContents) readLoosely(file string) {
 		}
 		c.mention(line)
 		if m := relativePath().FindStringSubmatch(line); m != nil && isProject(c.locate(dir, m[1])) {
-			c.installProject(c.locate(dir, m[1]), pathInstall{absolute: path.IsAbs(m[1])})
+			c.installProject(c.locate(dir, m[1]), pathInstall{})
 		}
 	}
 }

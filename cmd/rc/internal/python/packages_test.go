@@ -5,11 +5,11 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"rcd/internal/packagelist"
-	"rcd/internal/textfmt"
 )
 
 const installRequirements = "uv pip install -r requirements.txt"
@@ -65,7 +65,13 @@ func (l *laptop) installEditable(release, dir string, requires ...string) {
 	l.write(l.install(release, requires...)+"direct_url.json", `{"url": "`+address.String()+`", "dir_info": {"editable": true}}`)
 }
 
-// expect checks the lines of the list, the line for the setup, and the names that are left out.
+// linesOf returns the lines of a plan's list that have some roles.
+func linesOf(plan PackagePlan, roles ...packagelist.Role) string {
+	list := slices.DeleteFunc(slices.Clone(plan.List), func(p packagelist.Package) bool { return !slices.Contains(roles, p.Role) })
+	return strings.Join(strings.Split(strings.TrimSpace(list.Format()), "\n")[1:], "; ")
+}
+
+// expect checks what the host installs, the line for the setup, and the names that are left out.
 func (l *laptop) expect(list, addLine, leftOut string) PackagePlan {
 	l.Helper()
 	plan := PlanPackages(l.Submission)
@@ -76,8 +82,7 @@ func (l *laptop) expect(list, addLine, leftOut string) PackagePlan {
 	for _, p := range plan.LeftOut {
 		names = append(names, p.Name)
 	}
-	lines := strings.Split(strings.TrimSpace(plan.List.Format()), "\n")[1:]
-	for _, c := range [][2]string{{strings.Join(lines, "; "), list}, {plan.AddLine, addLine}, {strings.Join(names, " "), leftOut}} {
+	for _, c := range [][2]string{{linesOf(plan, packagelist.TopLevel, packagelist.Dependency, packagelist.Editable), list}, {plan.AddLine, addLine}, {strings.Join(names, " "), leftOut}} {
 		if c[0] != c[1] {
 			l.Errorf("got  %s\nwant %s", c[0], c[1])
 		}
@@ -179,6 +184,10 @@ func TestInDoubtPackagesAreOnlyCompared(t *testing.T) {
 		{setup: "rm -r \"$RC_ENV\"\n$(command -v micromamba || echo conda) env create -y -p \"$RC_ENV\" -f environment.yml", want: "conda"},
 		{file: ".venv/pyvenv.cfg", text: "include-system-site-packages = true\n", want: "system"},
 		{setup: "python -m pip install a \\\n -i " + private, want: "setup sets -i"},
+		{setup: "pip install a --extra-index " + private, want: "--extra-index-url"},
+		{setup: "pip install a --extra=" + private, want: "--extra-index-url"},
+		{setup: "pip install -qi " + private + " a", want: "setup sets -i"},
+		{setup: "pip install --requirem more/x.txt", file: "more/x.txt", text: "--find wheels", want: "--find-links"},
 		{setup: "uv pip install --torch-backend=auto torch", want: "--torch-backend"},
 		{setup: "export UV_INDEX='" + private + "'", want: "UV_INDEX"},
 		{setup: "pip config set global.index-url " + private, want: "index-url"},
@@ -201,6 +210,7 @@ func TestInDoubtPackagesAreOnlyCompared(t *testing.T) {
 
 		{setup: "rm -f x; sed -i s/a/b/ y\n# uv sync, conda\npip install b # -i " + private},
 		{setup: "pip install -i https://pypi.org/simple/ b"},
+		{setup: "uv pip install -r pyproject.toml --extra dev --no-deps"},
 		{file: "environment.yml"},
 		{file: "requirements-rocm.txt", text: "-i " + private + "\nb\n"},
 		{file: "../etc/pip.conf", text: "[global]\n  index-url = https://pypi.org/simple\n  timeout = 9\n  no-index = false\n; find-links = x\n"},
@@ -224,7 +234,7 @@ func TestInDoubtPackagesAreOnlyCompared(t *testing.T) {
 			l.Env = map[string]string{name: value}
 			plan := PlanPackages(l.Submission)
 			installs := c.want == ""
-			if !strings.Contains(plan.CompareOnly, c.want) || (plan.CompareOnly == "") != installs || (plan.List != nil) != installs {
+			if !strings.Contains(plan.CompareOnly, c.want) || (plan.CompareOnly == "") != installs || plan.List.Installs() != installs {
 				t.Errorf("%+v: got the reason %q and the list %v", c, plan.CompareOnly, plan.List)
 			}
 			if strings.Contains(fmt.Sprint(plan), "hunter2") {
@@ -234,72 +244,24 @@ func TestInDoubtPackagesAreOnlyCompared(t *testing.T) {
 	}
 }
 
-func TestAWarningSaysWhenTheJobLacksEditableCode(t *testing.T) {
-	for _, c := range []struct {
-		dir, setup, file, text, command, want string
-		off, ignored                          bool
-	}{
-		{dir: "../six", want: "outside the upload"},
-		{dir: "../six", off: true, want: "outside the upload"},
-		{ignored: true, want: `add "!/lib/six/" to .rcignore`},
-		{off: true, text: "six", want: "local-packages: true"},
-		{off: true, setup: "cd lib\n(cd six && make)\npip install six", want: "pip install -e six"},
-		{file: "uv.lock", want: "Add this line at the end of setup: uv pip install -e lib/six"},
-		{text: "six==1.15.0 --hash=sha256:0", want: `requirements.txt requires "six==1.15.0"`},
-		{text: "git+https://ann:hunter2@example.com/six.git@main", want: "another copy"},
-		{setup: "pip install -U six", want: "another copy"},
-		{setup: "pip install -e lib/six\npip install 'six>=2'", want: "setup requires"},
-		{dir: ".", file: "src/six/__init__.py", off: true, want: "-e ."},
-
-		{text: "six"},
-		{text: "Six>=1.10,<2"},
-		{text: "six==1.15\n", setup: installRequirements + "\nuv pip install -e lib/six"},
-		{off: true, setup: "cd lib && pip install -e 'six[all]'"},
-		{off: true, setup: "pip install ./lib/six"},
-		{off: true, text: "-e lib/six"},
-		{off: true, text: "six @ file:lib/six"},
-		{off: true, setup: "uv sync", file: "pyproject.toml", text: "[project]\ndependencies = ['six']\n[tool.uv.sources]\nsix = {workspace = true}"},
-		{off: true, setup: "uv sync", file: "uv.lock", text: `source = { editable = "lib/six" }`},
-		{off: true, setup: "uv sync --project lib/six"},
-		{dir: ".", file: "six.py", off: true},
-		{dir: ".", file: "src/six/__init__.py", off: true, command: "python src/train.py"},
-		{dir: ".", file: "src/six/__init__.py", off: true, command: "env PYTHONPATH=src python -m six"},
-		{dir: "../six", setup: "# uses the packages of the host", off: true},
-	} {
-		t.Run("", func(t *testing.T) {
-			l := newLaptop(t)
-			if c.dir == "" {
-				c.dir = "lib/six"
-			}
-			if c.file == "" {
-				c.file = "requirements.txt"
-			}
-			if c.setup != "" {
-				l.Setup = c.setup
-			}
-			l.installEditable("six 1.16.0", c.dir)
-			l.write(c.file, c.text)
-			l.Enabled, l.Command = !c.off, strings.Fields(c.command)
-			l.Uploaded = func(string) bool { return !c.ignored }
-			got := strings.Join(PlanPackages(l.Submission).Warnings, "\n")
-			for line := range strings.Lines("rc: warning: " + textfmt.StepsBelow(got)) {
-				if len(line) > 80 && !strings.Contains(line, "outside the upload") { // that one has an absolute path
-					t.Errorf("this line is too wide: %s", line)
-				}
-			}
-			if !strings.Contains(got, c.want) || (got == "") != (c.want == "") || strings.Contains(got, "hunter2") {
-				t.Errorf("%+v: got %q", c, got)
-			}
-		})
-	}
+func TestAPackageThatOnlyOlderPythonsRequireIsInstalled(t *testing.T) {
+	l := newLaptop(t)
+	l.write("requirements.txt", "pytest\n")
+	l.install("pytest 8", `importlib-metadata; python_version < "3.8"`, `pywin32; python_version < "3.8" and os_name == "nt"`)
+	l.install("importlib-metadata 7", "zipp")
+	l.install("zipp 3")
+	l.install("pywin32 306")
+	l.expect("install importlib-metadata==7; install pytest==8; constrain pywin32==306; constrain zipp==3", "", "")
 }
 
-func TestAWarningDoesNotSuggestAKeyThatTheUserTurnedOff(t *testing.T) {
-	l := newLaptop(t)
-	l.installEditable("six 1", "lib/six")
-	l.Enabled, l.Declined = false, true
-	if got := strings.Join(PlanPackages(l.Submission).Warnings, "\n"); !strings.Contains(got, "-e lib/six") || strings.Contains(got, "local-packages") {
-		t.Errorf("got %q, want only the line for the setup", got)
+func TestAnImageGetsAWarningAboutEditableCode(t *testing.T) {
+	for setup, warns := range map[string]bool{"": true, "pip install -e lib/six": false, "# published: six": false} {
+		l := newLaptop(t)
+		l.installEditable("six 1", "lib/six")
+		l.Setup, l.Image = setup, "python"
+		if got := strings.Join(PlanPackages(l.Submission).Warnings, "\n"); strings.Contains(got, "pip install -e ./lib/six") != warns {
+			t.Errorf("%q: got %q", setup, got)
+		}
 	}
 }
 
@@ -337,8 +299,8 @@ func BenchmarkPlanPackages(b *testing.B) {
 	}
 	l.write("requirements.txt", requirements.String())
 	for b.Loop() {
-		if plan := PlanPackages(l.Submission); len(plan.List) != 300 {
-			b.Fatalf("got %d packages, want 300", len(plan.List))
+		if plan := PlanPackages(l.Submission); len(plan.List) != 2*300 {
+			b.Fatalf("got %d lines, want two lines for each of 300", len(plan.List))
 		}
 	}
 }

@@ -47,7 +47,7 @@ type Package struct {
 	// CondaName and CondaVersion identify the conda package that contains this one, if it is known.
 	CondaName, CondaVersion string
 
-	record string // path of the dist-info, egg-info or egg-link
+	record string // path of the dist-info, egg-info, egg or egg-link
 	damage error
 }
 
@@ -73,7 +73,7 @@ func (p *Package) Portable() bool {
 // entries. A damaged one may have no name. buffer is scratch space.
 func readPackage(record string, buffer []byte) *Package {
 	base, suffix := filepath.Base(record), filepath.Ext(record)
-	isRecord := suffix == ".dist-info" || suffix == ".egg-info" || suffix == ".egg-link"
+	isRecord := suffix == ".dist-info" || suffix == ".egg-info" || suffix == ".egg-link" || suffix == ".egg"
 	if !isRecord || strings.HasPrefix(base, ".") { // macOS writes ._NAME beside NAME on some disks
 		return nil
 	}
@@ -99,6 +99,13 @@ func readPackage(record string, buffer []byte) *Package {
 		p.setName(name, "")
 		p.Origin = Legacy
 		p.readEggInfo(record, buffer)
+	case ".egg": // NAME-VERSION-PYTHON.egg, a directory or a zip file from setup.py install
+		version, _, _ = strings.Cut(version, "-")
+		p.setName(name, version)
+		p.Origin = Direct
+		if info := filepath.Join(record, "EGG-INFO"); localpath.Exists(info) {
+			p.readEggInfo(info, buffer)
+		}
 	case ".egg-link":
 		p.setName(stem, "")
 		p.readEggLink(buffer)
@@ -238,7 +245,8 @@ func (p *Package) readEggInfo(info string, buffer []byte) {
 			extra, marker, _ = strings.Cut(strings.Trim(line, "[]\r\n"), ":")
 		} else if r, ok := ParseRequirement(line); ok {
 			r.Under = Names(extra)
-			r.Conditional = marker != ""
+			condition, _ := ParseRequirement(r.Name + ";" + marker)
+			r.Conditional, r.ByPlatform = marker != "", condition.ByPlatform
 			p.Requires = append(p.Requires, r)
 		}
 	}

@@ -15,6 +15,7 @@ type Requirement struct {
 	Under     []string // if not empty, it applies only with one of these extras of the requiring package
 	// Conditional is true if it applies only to some platforms or Python versions.
 	Conditional bool
+	ByPlatform  bool // Conditional, and not only on the Python version
 }
 
 // ParseRequirement returns false if text is not a requirement by name, such as a path or a URL.
@@ -53,9 +54,14 @@ func ParseRequirement(text string) (Requirement, bool) {
 			r.Under = append(r.Under, Names(words[i+1])...)
 		case !isQuoted && strings.ContainsAny(word, "_."):
 			r.Conditional = true
+			r.ByPlatform = r.ByPlatform || !isPythonVersion(word)
 		}
 	}
 	return r, true
+}
+
+func isPythonVersion(variable string) bool {
+	return variable == "python_version" || variable == "python_full_version"
 }
 
 // cutMarker splits a requirement at the semicolon before its marker. A URL can contain semicolons,

@@ -138,7 +138,7 @@ func TestParseRequirement(t *testing.T) {
 	for text, want := range map[string]Requirement{
 		"Foo_Bar[A,b_c] (>=1.0,<2)":                        {Name: "foo-bar", Extras: []string{"a", "b-c"}, Specifier: ">=1.0,<2"},
 		`a; extra == "with_cuda" or extra=='all'`:          {Name: "a", Under: []string{"with-cuda", "all"}},
-		`a ; (sys_platform == "win32") and extra == "dev"`: {Name: "a", Under: []string{"dev"}, Conditional: true},
+		`a ; (sys_platform == "win32") and extra == "dev"`: {Name: "a", Under: []string{"dev"}, Conditional: true, ByPlatform: true},
 		"a @ git+https://example.com/a":                    {Name: "a", FromURL: true},
 		"./a":                                              {}, "lib/a": {}, "git+https://example.com/a": {}, "": {},
 	} {
