@@ -57,7 +57,9 @@ func fakeInstaller(args []string) error {
 			}
 		}
 	}
-	constrain(os.Getenv(strings.ToUpper(filepath.Base(os.Args[0])) + "_CONSTRAINT"))
+	if !slices.Contains(args, "--constraint") { // for uv, the option replaces the variable
+		constrain(os.Getenv(strings.ToUpper(filepath.Base(os.Args[0])) + "_CONSTRAINT"))
+	}
 	for i := slices.Index(args, "install") + 1; i > 0 && i < len(args); i++ {
 		option, value, joined := strings.Cut(args[i], "=")
 		switch {

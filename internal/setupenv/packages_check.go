@@ -31,6 +31,14 @@ const (
 const unconstrainBuilds = `import os, sys; "/pip-build-env-" in " ".join(getattr(sys, "argv", ())) and ` +
 	`os.environ.update(PIP_CONSTRAINT=os.environ.get("PIP_CONSTRAINT", "").replace(%s, ""))` + "\n"
 
+// extendUVOption is a shell function for a setup that passes -c to uv, which then ignores UV_CONSTRAINT.
+const extendUVOption = `if command -v uv >/dev/null; then rc_constraints=${UV_CONSTRAINT##* }; uv() {
+	if [ "${1-} ${2-}" = "pip install" ]; then
+		case " $*" in *" -c"* | *" --constraint"*) set -- "$@" --constraint "$rc_constraints" ;; esac
+	fi
+	command uv "$@"
+}; fi; `
+
 // unmet returns the Kept versions that an environment lacks. A copy from a path, URL or repository
 // was requested explicitly, so it counts whatever its version is.
 func (l localPackages) unmet(installed map[string]distribution) packagelist.List {
@@ -50,8 +58,12 @@ func (l localPackages) constraints(env string) packagelist.List {
 }
 
 // runSetup runs the commands with constraints for pip and uv, in addition to the user's own.
-func (w *builder) runSetup(env string, constraints packagelist.List) (err error) {
-	script := exec.Command("/bin/sh", "-ec", `eval "unset `+scriptEnv+`; $`+scriptEnv+`"`, "setup")
+func (w *builder) runSetup(env string, constraints packagelist.List) error {
+	commands := `eval "unset ` + scriptEnv + `; $` + scriptEnv + `"`
+	if len(constraints) > 0 && callsUV(w.Text) && regexp.MustCompile(`\s(-c|--constraint)`).MatchString(w.Text) {
+		commands = extendUVOption + commands
+	}
+	script := exec.Command("/bin/sh", "-ec", commands, "setup")
 	text := scriptEnv + "=" + w.Text
 	if len(constraints) == 0 {
 		return w.runCommand(script, text)

@@ -58,6 +58,7 @@ func TestASetupMayInstallOwnCopiesAndLocalVersions(t *testing.T) {
 	for name, c := range map[string]struct{ setup, list, stdout, notice string }{
 		"pip":           {"pip install numpy dateutil", "keep numpy==1\nkeep six==1\n", "dateutil=1 numpy=1 six=1 ", "built"},
 		"uv":            {"uv pip install numpy", "keep numpy==1\nkeep six==1\n", "numpy=1 ", "built"},
+		"uv's option":   {"echo six==1 >c; uv pip install --constraint c numpy six", "keep numpy==1\n", "numpy=1 six=1 ", "built"},
 		"conda's":       {"true", "install dateutil==1\nkeep numpy==1\nkeep six==1\n", "dateutil=1 six=1 ", "built"},
 		"declared fork": {"pip install --editable lib/six; pip install six", "keep six==1\nown six==1\n", "six=fork ", "built"},
 		"accepted":      {"pip install six\n# published: six", "keep six==0.3\nown six==0.3\n", "six=2 ", "built"},
