@@ -11,7 +11,7 @@ type volumeSyncCmd struct {
 	Paths         []string `arg:"" optional:"" name:"path" help:"Data volumes, or paths in one output volume. The default is all of this checkout's data volumes."`
 	Force         bool     `xor:"force" help:"Allow deleting most files, overwriting changes by jobs or other checkouts, and changing an output volume that a running job uses."`
 	NoDelete      bool     `xor:"delete" help:"Keep the files that are missing locally."`
-	IgnoreChanges bool     `xor:"force,delete" help:"Sync nothing, and stop warning about local changes until the next sync."`
+	IgnoreChanges bool     `xor:"force,delete" help:"Sync nothing, and stop checking for local changes until the next sync."`
 	Quiet         bool     `short:"q" help:"Hide transfer progress."`
 	volumeFlags
 }

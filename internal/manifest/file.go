@@ -74,9 +74,9 @@ type Header struct {
 	// limit. A value is false if another source has changed the volume since that source's last
 	// sync.
 	Current map[string]bool `cbor:"2,keyasint,omitempty"`
-	// Since is used only on the client, and is set if the uploaded files are unknown. The manifest
-	// then has no records, and any file modified after this time, in Unix nanoseconds, counts as
-	// changed.
+	// Since appears only in the client's manifests from version 0.10.0 and earlier, which set it if
+	// the uploaded files were unknown. Such a manifest has no records, and a reader must treat it as
+	// missing.
 	Since int64 `cbor:"3,keyasint,omitempty"`
 }
 

@@ -26,8 +26,8 @@ type record struct {
 	Size int64 `json:"size,omitempty"`
 	// Source is set for a file from an output volume.
 	Source source `json:"source,omitzero"`
-	// Volume summarizes a whole volume. It is set only in records whose key comes from contentsKey.
-	Volume contents `json:"volume,omitzero"`
+	// Listed is set along with Size, while the volume has the file; see rememberRuns.
+	Listed listedFile `json:"listed,omitzero"`
 }
 
 // records maps the file names in one directory to their records. Names are quoted because JSON
@@ -39,7 +39,7 @@ type records map[string]record
 // takes no lock and reports no errors.
 //
 // The key of a fetched file is its absolute path. Other kinds of record prefix the path with a word
-// and a space, as in "reported /home/ann/out/loss.csv".
+// and a space, as in "mentioned /home/ann/out/best.pt".
 type ledger struct {
 	ledgerFiles
 	known   map[string]records // by the directory part of the key

@@ -256,6 +256,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	}
 	expireTrash(t.to.root, time.Now())
 	t.rememberWeights(listed)
+	deleted := t.outputDir().deletedWeights()
 	t.listed = indexOf(listed)
 	t.namedWeights = t.volume.findNamedWeights(t.listed)
 	t.findDownloads()
@@ -269,7 +270,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	}
 	t.noteBackups()
 	t.warnOfMixtures()
-	t.rememberContents(listed)
+	t.rememberRuns(listed, deleted)
 	t.forgetRemovedWeights(listed)
 	t.ledger.save()
 	if t.report.Trash != "" {

@@ -66,7 +66,7 @@ func TestABackupFetchedThroughAnotherJobIsReportedUntilItIsCompared(t *testing.T
 func TestAnUploadedFileIsABackup(t *testing.T) {
 	v := newOutputVolume(t)
 	v.write("out/best.pt", largeText)
-	PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), filecopy.VolumeTree{"best.pt": {}})()
+	PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"best.pt": {}})()
 	v.set("", "out/best.pt")
 	v.wantNote(v.fetch(), "outdated")
 	v.wantText("out", "best.pt", largeText)

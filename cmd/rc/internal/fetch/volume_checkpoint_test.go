@@ -237,7 +237,7 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 		"uploaded large weights count as downloaded": func(v *outputVolume) {
 			v.write("out/big", largeText)
 			v.write("out/config.json", "1")
-			PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), filecopy.VolumeTree{"big": {}, "config.json": {}})()
+			PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"big": {}, "config.json": {}})()
 			v.train("2", "big", "config.json")
 			r := v.fetch()
 			v.wantIn("out", "big=wwwww config.json=1")
@@ -398,8 +398,8 @@ func TestAFailedRenameRestoresTheCheckpoint(t *testing.T) {
 	if r := v.fetch("out/m"); !slices.Equal(r.Written, []string{"out/m/loss.csv"}) {
 		t.Errorf("%q are reported as written, want only the table", r.Written)
 	}
-	if found := v.takeChanges(); found.Files > 0 {
-		t.Errorf("%q are reported as local changes", found.Sync)
+	if found := v.changes(); len(found.Replaced) > 0 {
+		t.Errorf("%q are reported as local changes", pathsOf(found.Replaced))
 	}
 	v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
 	v.failure = nil
@@ -427,12 +427,12 @@ func (v *outputVolume) crashAt(name string) {
 func TestASubmissionUndoesAnInterruptedReplacement(t *testing.T) {
 	v := retrained(t)
 	v.crashAt("out/m/config.json")
-	found := v.takeChanges()
+	found := v.changes()
 	if found.Warning == "" {
 		t.Error("got no warning about the interrupted fetch")
 	}
-	if found.Files > 0 {
-		t.Errorf("%q are reported as local changes", found.Sync)
+	if len(found.Replaced) > 0 {
+		t.Errorf("%q are reported as local changes", pathsOf(found.Replaced))
 	}
 	v.wantIn("out/m", "config.json=1 loss.csv=1 model.pt=1 vae/model.pt=1")
 }
@@ -442,13 +442,11 @@ func TestAnOmittedCheckpointIsNoLocalChangeInACopiedProject(t *testing.T) {
 	v.train("1", "m/big.pt", "m/rng.pth")
 	v.fetch()
 	out := filepath.Join(v.dir, "out")
-	// Simulate copying the project with cp -a: the chmod changes only the file's ctime. Sleep
-	// first, because file timestamps have a coarse resolution.
-	time.Sleep(20 * time.Millisecond)
-	must(t, os.Chmod(filepath.Join(out, "m/rng.pth"), 0o644))
+	// Simulate copying the project with cp -a: the chmod changes only the file's ctime.
+	v.edit("chmod u+r m/rng.pth")
 	OmitIncomplete(out, filecopy.VolumeTree{"m": {Mode: os.ModeDir}, "m/rng.pth": {Size: 1}})
-	if found := v.takeChanges(); found.Files > 0 {
-		t.Errorf("rc suggests uploading %q without its weights", found.Sync)
+	if found := v.changes(); len(found.Replaced) > 0 {
+		t.Errorf("rc suggests uploading %q without its weights", pathsOf(found.Replaced))
 	}
 }
 
@@ -486,7 +484,7 @@ func TestACrashDuringAMoveToAnotherFileSystemIsUndone(t *testing.T) {
 	v.crashAt("out/m/config.json")
 	// Such a move copies the file, and then deletes the original.
 	v.write(path.Join("."+volumeMark+partSuffix, volumeMark, "out/m/config.json"), v.read("out/m", "config.json"))
-	v.takeChanges()
+	v.changes()
 	v.wantIn("out/m", "config.json=1 loss.csv=1 model.pt=1 vae/model.pt=1")
 }
 
@@ -495,7 +493,9 @@ func TestUndoingAReplacementFollowsNoLink(t *testing.T) {
 	v.crashAt("out/m/config.json")
 	must(t, os.Rename(filepath.Join(v.dir, "out/m"), filepath.Join(v.dir, "out/mine")))
 	must(t, os.Symlink("mine", filepath.Join(v.dir, "out/m")))
-	v.takeChanges()
+	if found := CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir); found.Err == nil {
+		t.Error("got no error, although the checkpoint was not restored")
+	}
 	if got := v.read("out/mine", "config.json"); got != "2" {
 		t.Errorf("the link's target has the version %q, want 2", got)
 	}
@@ -506,7 +506,7 @@ func TestACrashAndALostLedgerLeaveAWarningAboutTheOldFiles(t *testing.T) {
 	v.crashAt("out/m/config.json")
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	want := `did not restore that file from "` + trashDir
-	if got := v.takeChanges().Warning; !strings.Contains(got, want) {
+	if got := v.changes().Warning; !strings.Contains(got, want) {
 		t.Errorf("got the warning %q, want one with %q", got, want)
 	}
 }

@@ -100,7 +100,7 @@ func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 		"edited":                    {after: func(v *outputVolume) { v.write(name, "2") }, note: true},
 		"the user's identical file": {before: func(v *outputVolume) { v.write(name, "1") }, note: true},
 		"uploaded since": {note: true, after: func(v *outputVolume) {
-			PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), filecopy.VolumeTree{"run/f": {}})()
+			PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"run/f": {}})()
 		}},
 		"named first": {before: func(v *outputVolume) { v.fetch(name) }, note: true},
 		"named when it was already here": {note: true, after: func(v *outputVolume) {

@@ -70,11 +70,13 @@ func (t *volumeTransfer) rememberWeights(listed []files.File) {
 			continue
 		}
 		if earlier[name] != f.Bytes {
-			t.ledger.put(weightsKey(mountPoint, name), record{Size: f.Bytes})
+			next := t.ledger.get(weightsKey(mountPoint, name))
+			next.Size = f.Bytes
+			t.ledger.put(weightsKey(mountPoint, name), next)
 		}
 		delete(earlier, name)
 	}
-	if !t.complete || len(t.volume.named) > 0 {
+	if !t.listsWholeVolume() {
 		return
 	}
 	for name := range earlier {

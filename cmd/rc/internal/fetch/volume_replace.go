@@ -384,15 +384,15 @@ func (t *volumeTransfer) undoRename(m rename) error {
 	return nil
 }
 
-// refreshChangeTime records the current ctime of the weights at an absolute path, so that the next
-// submission does not report them as a local change.
+// refreshChangeTime records the current ctime of the file at an absolute path, so that the next
+// submission does not report it as a local change.
 func (l *ledger) refreshChangeTime(local string) {
 	last := l.get(local)
 	switch {
 	case last.Uploaded.Changed != 0:
-		last.Uploaded.Changed = changeTimeOfWeights(local)
+		last.Uploaded.Changed = changeTime(local)
 	case last.Source.Changed != 0:
-		last.Source.Changed = changeTimeOfWeights(local)
+		last.Source.Changed = changeTime(local)
 	default:
 		return
 	}

@@ -26,7 +26,7 @@ type source struct {
 	// Name is the quoted project path of the volume's file, if the copy has an alternative name.
 	Name   string    `json:"name,omitempty"`
 	Listed time.Time `json:"listed,omitzero"` // when the download's listing began, on the local clock
-	// Changed is the ctime of the local copy; see changeTimeOfWeights.
+	// Changed is the ctime of the local copy; see changeTime.
 	Changed int64 `json:"changed,omitempty"`
 
 	// Named is set if the user has fetched this version of the file by name. It stays set if later
@@ -58,7 +58,7 @@ func (s source) naming() source {
 func (t *volumeTransfer) newSource(r *result) source {
 	last := t.ledger.get(t.to.absolute(r.at))
 	s := source{Dir: t.volume.Dir, Host: r.Host, Inode: t.inodes[r.Host], Moves: t.volume.moves, Listed: t.listedAt}
-	s.Changed = changeTimeOfWeights(t.to.absolute(r.at))
+	s.Changed = changeTime(t.to.absolute(r.at))
 	if r.at != r.name {
 		s.Name = strconv.Quote(r.name)
 	}

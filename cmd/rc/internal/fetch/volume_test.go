@@ -159,7 +159,7 @@ func TestAVolumeReplacesOnlyWhatRcTransferred(t *testing.T) {
 	v.write("out/edited", "old")
 	v.write("out/mine", "own")
 	tree := filecopy.VolumeTree{"uploaded": {}, "edited": {}, "mine": {HostPath: "/job/out/mine"}}
-	commit := PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), tree)
+	commit := PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, tree)
 	v.write("out/edited", "own")
 	commit()
 	v.submit("j-100")("out/fetched", "old")

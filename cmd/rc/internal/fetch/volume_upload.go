@@ -18,7 +18,8 @@ import (
 type upload struct {
 	Version  string `json:"version"`            // see versionOf
 	Contents string `json:"contents,omitempty"` // omitted for a large file, to avoid reading it twice
-	Changed  int64  `json:"changed,omitempty"`  // see changeTimeOfWeights
+	Changed  int64  `json:"changed,omitempty"`  // see changeTime
+	Mode     string `json:"mode,omitempty"`
 }
 
 // versionOf encodes a size and modification time. The format must match the start of record.Stamps.
@@ -39,9 +40,10 @@ func (u upload) matches(info fs.FileInfo, contents string) bool {
 }
 
 // PrepareUpload notes the local files that filecopy.SeedVolume will upload from the absolute path
-// dir. Call commit once they are all in the volume: fetches may then replace these versions.
+// dir to the model.Volume.Dir volume. Call commit once they are all there: fetches may then replace
+// these versions.
 // Errors are ignored, because an unrecorded file only counts as the user's own.
-func PrepareUpload(ctx context.Context, dir string, tree filecopy.VolumeTree) (commit func()) {
+func PrepareUpload(ctx context.Context, dir, volume string, tree filecopy.VolumeTree) (commit func()) {
 	uploads := map[string]upload{}
 	dir, _ = filepath.EvalSymlinks(dir)
 	if root, err := os.OpenRoot(dir); err == nil {
@@ -56,18 +58,19 @@ func PrepareUpload(ctx context.Context, dir string, tree filecopy.VolumeTree) (c
 				continue
 			}
 			if u, err := describeUpload(root, name); err == nil {
-				uploads[filepath.Join(dir, name)] = u
+				uploads[name] = u
 			}
 		}
 	}
 	return func() {
-		l := newLedger()
+		c := openOutputDir(dir, volume)
 		for name, u := range uploads {
-			r := l.get(name)
+			r := c.ledger.get(c.absolute(name))
 			r.Uploaded, r.Source = u, r.Source.naming()
-			l.put(name, r)
+			c.ledger.put(c.absolute(name), r)
+			c.rememberUpload(name, tree[name])
 		}
-		l.save()
+		c.ledger.save()
 	}
 }
 
@@ -76,7 +79,7 @@ func describeUpload(root *os.Root, name string) (upload, error) {
 	if err != nil {
 		return upload{}, err
 	}
-	u := upload{Version: versionOf(info.Size(), info.ModTime()), Changed: changeTimeOfWeights(filepath.Join(root.Name(), name))}
+	u := upload{Version: versionOf(info.Size(), info.ModTime()), Mode: info.Mode().String(), Changed: changeTime(filepath.Join(root.Name(), name))}
 	if info.Size() <= smallFile {
 		u.Contents, err = mirror.ContentsOf(root, name, math.MaxInt64)
 	}

@@ -49,7 +49,9 @@ func (r *Tracker) checkChanges(changes []change) error {
 	}
 	var texts, harmless, others []string
 	for _, c := range fresh {
-		texts = append(texts, c.text)
+		if !slices.Contains(texts, c.text) {
+			texts = append(texts, c.text)
+		}
 		for i, choice := range c.choices {
 			switch {
 			case slices.Contains(harmless, choice), slices.Contains(others, choice):
@@ -89,8 +91,10 @@ func (r *Tracker) wasIgnored(c change) bool {
 // marks. It names the new ones, because the user may have given the flag without seeing a refusal.
 func (r *Tracker) rememberChanges() {
 	var path string
+	named := map[string]bool{} // several changes can share a text
 	for _, c := range r.changes {
-		if !r.wasIgnored(c) {
+		if !r.wasIgnored(c) && !named[c.text] {
+			named[c.text] = true
 			r.emit(Warning{Text: "ignoring this change: " + c.text})
 		}
 		path = r.ignoredPath(c)

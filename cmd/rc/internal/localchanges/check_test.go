@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"rcd/filecopy"
 	"rcd/internal/manifest"
@@ -37,8 +36,8 @@ func script(t *testing.T, dir, commands string) {
 
 // uploaded creates a directory and the manifest that uploading it would write. The names "a-b" and
 // "a/x" test the ordering: "a-b" sorts first as a string, but a directory walk visits "a/x" first.
-func uploaded(t *testing.T, more ...string) (dir, file string) {
-	dir, file = t.TempDir(), filepath.Join(t.TempDir(), "manifest")
+func uploaded(t *testing.T, more ...string) Data {
+	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "manifest")
 	script(t, dir, "mkdir a z; printf cat | tee a/x a-b labels z/y "+strings.Join(more, " ")+"; ln -s labels link")
 	source := &filecopy.VolumeSource{ID: "here", Dir: dir}
 	var err error
@@ -47,82 +46,145 @@ func uploaded(t *testing.T, more ...string) (dir, file string) {
 	source.Changed, err = ChangeTimes(t.Context(), dir)
 	must(t, err)
 	must(t, source.WriteManifest(file))
-	return dir, file
+	d := Data{Project: dir, Dir: dir, Source: "here", Manifest: file}
+	must(t, d.SaveSums(t.Context()))
+	return d
 }
 
-func check(ctx context.Context, t *testing.T, dir, file, source string) Summary {
-	m, err := manifest.Open(file)
+func check(t *testing.T, d Data) Summary {
+	t.Helper()
+	found, err := d.Check(t.Context(), func() {})
 	must(t, err)
-	return Start(ctx, m, dir, dir, source).Wait(t.Context())
+	return found
 }
 
-func TestEveryKindOfLocalChangeIsNoticed(t *testing.T) {
-	const keepTime = "printf dog >new; touch -r labels new; mv new labels"
+const (
+	renameKeepingTime  = "printf dog >new; touch -r labels new; mv new labels"
+	rewriteKeepingTime = "touch -r labels ../time; printf dog >labels; touch -r ../time labels"
+)
+
+func TestOnlyChangesToTheDataCount(t *testing.T) {
 	for _, c := range []struct{ edit, source, want string }{
 		{"", "here", "0 0 "},
 		{"printf dog >labels", "other", "1 0 labels"},
-		{"touch -d 2001-01-01 labels", "other", "1 0 labels"},
-		{keepTime, "here", "1 0 labels"},
-		{keepTime, "other", "0 0 "}, // a copy of the checkout has other ctimes
-		{"mv a/x z", "here", "2 0 a/x"},
+		{renameKeepingTime, "here", "1 0 labels"},
+		{rewriteKeepingTime, "here", "1 0 labels"},
+		{rewriteKeepingTime + "; chmod 600 labels", "other", "1 0 labels"},
+		{"mv a/x z", "here", "2 1 z/x"},
 		{"rm -r z", "here", "1 1 z/y"},
-		{"mkdir a/empty", "here", "0 1 a/empty"},
 		{"ln -sf a-b link", "here", "1 0 link"},
-		{"rm labels; mkdir labels", "here", "0 1 labels"},
+		{"rm labels; mkdir labels", "here", "1 1 labels"},
+		{"rm -r z; touch z", "here", "2 1 z"},
+
+		{"touch -d 2001-01-01 labels; chmod -R go-r .", "here", "0 0 "},
+		{"cp labels new; mv new labels", "other", "0 0 "},
+		{"mkdir a/empty", "here", "0 0 "},
 		{"touch .DS_Store a/._x z/Thumbs.db", "here", "0 0 "},
 		{"mkdir a/.ssh; touch a/.ssh/id_rsa .x.rc-part .rc-unfetched; mkfifo pipe", "here", "0 0 "},
+		{"mkdir -p .cache/x a/__pycache__ new; touch .cache/x/y a/__pycache__/m.pyc new/labels.cache z/cache-1f.arrow a/x.lock", "here", "0 0 "},
+		{"mkdir hub; touch hub/CACHEDIR.TAG hub/blob", "here", "0 0 "},
+		{"touch z/data-1f.arrow", "here", "1 0 z/data-1f.arrow"},
+		{"rm -r *; touch .gitkeep", "here", "0 0 "}, // like deleting the directory to save space
 	} {
-		dir, file := uploaded(t)
-		script(t, dir, c.edit)
-		found := check(t.Context(), t, dir, file, c.source)
-		if got := fmt.Sprint(found.Files, found.Dirs, " ", found.Example); got != c.want || found.Incomplete != nil {
-			t.Errorf("%s: got %q and %v, want %q", c.edit, got, found.Incomplete, c.want)
+		d := uploaded(t)
+		d.Source = c.source
+		script(t, d.Dir, c.edit)
+		for range 2 { // the second check uses the checksums of the first
+			found := check(t, d)
+			if got := fmt.Sprint(found.Files, found.Deleted, " ", found.Example); got != c.want {
+				t.Errorf("%s: got %q, want %q", c.edit, got, c.want)
+			}
 		}
 	}
 }
 
-func TestUploadedFilesCountEvenIfTheyLookLikeDesktopMetadata(t *testing.T) {
+func TestUploadedDesktopMetadataCountsButUploadedCachesDoNot(t *testing.T) {
 	for edit, want := range map[string]string{
-		"printf dog >thumbs.db": "thumbs.db",
-		"rm a/._x":              "a/._x",
-		"mkdir ._new":           "._new",
-		"ln -s labels ._new":    "._new",
-		"printf dog >.DS_Store": "",
-		"rm .DS_Store":          "",
+		"printf dog >thumbs.db":    "thumbs.db",
+		"rm a/._x":                 "a/._x",
+		"ln -s labels ._new":       "._new",
+		"printf dog >.DS_Store":    "",
+		"rm .DS_Store":             "",
+		"printf dog >labels.cache": "",
+		"rm labels.cache":          "",
 	} {
-		dir, file := uploaded(t, "thumbs.db", "a/._x", ".DS_Store")
-		script(t, dir, edit)
-		if found := check(t.Context(), t, dir, file, "here"); found.Example != want {
+		d := uploaded(t, "thumbs.db", "a/._x", ".DS_Store", "labels.cache")
+		script(t, d.Dir, edit)
+		if found := check(t, d); found.Example != want {
 			t.Errorf("%s: got %+v, want %q", edit, found, want)
 		}
 	}
 }
 
-func TestWithoutRecordsLaterChangesAreNoticed(t *testing.T) {
-	for edit, want := range map[string]string{"": "", "touch -d 2001-01-01 labels": "labels", "rm z/y": "z", "rm labels": "."} {
-		dir, file := uploaded(t)
-		must(t, manifest.Write(file, manifest.Header{Since: time.Now().UnixNano()}, nil))
-		script(t, dir, edit)
-		if found := check(t.Context(), t, dir, file, "here"); found.Example != want {
-			t.Errorf("%s: got %+v, want %q", edit, found, want)
+func TestWithoutChecksumsADoubtfulFileCounts(t *testing.T) {
+	d := uploaded(t)
+	must(t, os.Remove(d.openSums().uploadedFile))
+	script(t, d.Dir, rewriteKeepingTime)
+	if found := check(t, d); found.Files != 1 {
+		t.Errorf("got %+v, want one changed file", found)
+	}
+}
+
+func TestAnEditDuringTheUploadGetsNoChecksum(t *testing.T) {
+	d := uploaded(t)
+	must(t, os.Remove(d.openSums().uploadedFile))
+	script(t, d.Dir, rewriteKeepingTime)
+	must(t, d.SaveSums(t.Context()))
+	if found := check(t, d); found.Files != 1 {
+		t.Errorf("got %+v, want one changed file", found)
+	}
+}
+
+func TestOnlyTheNextEditChangesTheKey(t *testing.T) {
+	for name, prepare := range map[string]func(Data) error{
+		"manifest":     func(Data) error { return nil },
+		"no manifest":  func(d Data) error { return os.Remove(d.Manifest) },
+		"old manifest": func(d Data) error { return manifest.Write(d.Manifest, manifest.Header{Since: 1}, nil) },
+	} {
+		d := uploaded(t)
+		must(t, prepare(d))
+		script(t, d.Dir, "printf cow >labels")
+		seen := map[string]bool{}
+		for _, c := range []struct {
+			edit  string
+			isNew bool
+		}{
+			{"", true},
+			{"touch labels a/x z/y.cache; chmod 600 labels", false},
+			{rewriteKeepingTime, true},
+			{"rm a/x", true},
+			{"touch new", true},
+			{"", false},
+		} {
+			script(t, d.Dir, c.edit)
+			found := check(t, d)
+			if found.Files == 0 || found.NoRecord != (name != "manifest") || seen[found.Key] == c.isNew {
+				t.Errorf("%s, %q: got %+v, want changes, and a new key: %v", name, c.edit, found, c.isNew)
+			}
+			seen[found.Key] = true
 		}
 	}
 }
 
-func TestACheckSaysWhenItIsIncomplete(t *testing.T) {
-	dir, file := uploaded(t)
+func TestALargeDirectoryIsComparedCompletely(t *testing.T) {
+	d := uploaded(t, "$(seq 600)")
+	script(t, d.Dir, "printf horse | tee 1 299 600; rm 77")
+	if found := check(t, d); found.Files != 4 || found.Uploaded != 605 {
+		t.Errorf("got %+v, want 4 of 605 files", found)
+	}
+}
+
+func TestAnIncompleteCheckFails(t *testing.T) {
+	d := uploaded(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if found := check(ctx, t, dir, file, "here"); found != (Summary{Incomplete: context.Canceled}) {
-		t.Errorf("out of time: got %+v", found)
+	if _, err := d.Check(ctx, func() {}); !errors.Is(err, context.Canceled) {
+		t.Errorf("after an interruption: got %v", err)
 	}
-	if found := (&Check{}).Wait(ctx); found.Incomplete == nil {
-		t.Errorf("with a file system that hangs: got %+v", found)
-	}
-	info, err := os.Stat(file)
+	info, err := os.Stat(d.Manifest)
 	must(t, err)
-	must(t, os.Truncate(file, info.Size()-5))
-	if found := check(t.Context(), t, dir, file, "here"); !errors.Is(found.Incomplete, manifest.ErrDamaged) {
-		t.Errorf("with a truncated manifest: got %+v", found)
+	must(t, os.Truncate(d.Manifest, info.Size()-5))
+	if _, err := d.Check(t.Context(), func() {}); !errors.Is(err, manifest.ErrDamaged) {
+		t.Errorf("with a truncated manifest: got %v", err)
 	}
 }

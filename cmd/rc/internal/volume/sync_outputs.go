@@ -65,7 +65,7 @@ func (s *Session) syncOutputs(ctx context.Context, o SyncOptions) (summary strin
 		return "", nil, err
 	}
 	if o.IgnoreChanges {
-		return "rc no longer warns about local changes in " + s.shown(y.volume.Path), nil, s.ignoreChanges(ctx, []located{y.volume})
+		return "rc no longer checks for local changes in " + s.shown(y.volume.Path), nil, s.ignoreChanges(ctx, []located{y.volume})
 	}
 	for _, step := range []func(context.Context) error{s.loadHosts, y.listLocal, y.planPaths, y.confirmPaths} {
 		if err := step(ctx); err != nil {
@@ -360,7 +360,7 @@ func (y *outputSyncer) syncPathsOn(ctx context.Context, host string, approved *f
 
 // applyPaths carries out the plans, and then records that both sides have the same files.
 func (y *outputSyncer) applyPaths(ctx context.Context) (synced []failure.SyncedCopy, _ error) {
-	commit := fetch.PrepareSync(ctx, y.localPath(y.volume.Path), y.paths, y.source.Tree)
+	commit := fetch.PrepareSync(ctx, y.localPath(y.volume.Path), y.volume.Dir, y.paths, y.source.Tree)
 	for _, p := range y.plans {
 		_, sent, err := y.syncPathsOn(ctx, p.host, &p.SyncPlan)
 		if err != nil {

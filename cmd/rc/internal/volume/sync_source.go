@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"rcd/cmd/rc/internal/localchanges"
 	"rcd/cmd/rc/internal/volumestate"
@@ -67,9 +68,17 @@ func (s *Session) recordSynced(ctx context.Context, dir, host string, source *fi
 	if err := store.SetIgnoresChanges(ctx, dir, source.ID, false); err != nil {
 		return err
 	}
-	return store.UpdateCopies(ctx, dir, func(c *volumestate.Copies) {
+	err = store.UpdateCopies(ctx, dir, func(c *volumestate.Copies) {
 		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
 	})
+	if err != nil {
+		return err
+	}
+	slow := time.AfterFunc(2*time.Second, func() { s.Note("computing checksums, to recognize later edits") })
+	defer slow.Stop()
+	// The upload is complete, so an error must not fail it. Without checksums, touch counts as an edit.
+	_ = localchanges.Data{Dir: source.Dir, Source: source.ID, Manifest: store.ManifestFile(dir)}.SaveSums(ctx)
+	return nil
 }
 
 func (s *Session) ignoreChanges(ctx context.Context, volumes []located) error {

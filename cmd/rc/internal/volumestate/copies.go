@@ -68,7 +68,7 @@ func (s *Store) UpdateCopies(ctx context.Context, dir string, change func(*Copie
 func copiesName(dir string) string { return fileName(dir) + ".copies" }
 
 // ForgetManifest deletes this machine's copy of a volume's manifest. Call it when the volume has
-// lost files that the manifest lists. rc then suggests a sync when the user next submits a job.
+// lost files that the manifest lists. rc then asks for a sync when the user next submits a job.
 func (s *Store) ForgetManifest(dir string) error {
 	if err := os.Remove(s.ManifestFile(dir)); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -4,12 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
-	"time"
-
-	"rcd/internal/manifest"
 )
 
 // This file describes the local directories from which data volumes are synced.
@@ -62,8 +58,8 @@ func sourceName(c Checkout, all []Checkout) string {
 	return c.Dir
 }
 
-// IgnoresChanges reports whether the user has silenced the warning that a local directory differs
-// from the volume in dir. source is that directory's SourceID.
+// IgnoresChanges reports whether the user has turned off the comparison of a local directory
+// with the volume in dir. source is that directory's SourceID.
 func (s *Store) IgnoresChanges(dir, source string) (bool, error) {
 	return read[bool](s, ignoredName(dir, source))
 }
@@ -77,15 +73,3 @@ func (s *Store) SetIgnoresChanges(ctx context.Context, dir, source string, ignor
 }
 
 func ignoredName(dir, source string) string { return fileName(dir, source) + ".ignored" }
-
-// StartManifest writes a manifest without files for a volume whose uploaded files are unknown, so
-// that rc can still detect local files that are modified after the given time. It keeps an existing
-// manifest.
-func (s *Store) StartManifest(ctx context.Context, dir string, since time.Time) error {
-	return s.locked(ctx, func() error {
-		if _, err := os.Lstat(s.ManifestFile(dir)); err == nil {
-			return nil
-		}
-		return manifest.Write(s.ManifestFile(dir), manifest.Header{Since: since.UnixNano()}, nil)
-	})
-}
