@@ -56,13 +56,10 @@ func TestChangesInALargeVolume(t *testing.T) {
 	t.Logf("machine: %s\nrc volume add: %v", machine(t), took)
 
 	var with, without figures
-	incomplete := 0
 	for range *volumeRuns {
 		took, out := timed("$RC run true")
 		with = append(with, took)
-		if strings.Contains(out, "only part") {
-			incomplete++
-		} else if strings.Contains(out, "warning") {
+		if strings.Contains(out, "warning") {
 			t.Errorf("a warning without a change: %s", out)
 		}
 		l.run(leader, "mv data ../away") // a missing directory is not checked
@@ -72,13 +69,13 @@ func TestChangesInALargeVolume(t *testing.T) {
 	}
 	slices.Sort(with)
 	slices.Sort(without)
-	t.Logf("with the check: %s, incomplete: %d\nwithout: %s", with.percentiles(), incomplete, without.percentiles())
+	t.Logf("with the check: %s\nwithout: %s", with.percentiles(), without.percentiles())
 	t.Log(report.Goal("the added time in ms", report.MS(with[len(with)/2]-without[len(with)/2]), 1000))
 
 	const edited = "data/class199/image999.jpg" // the last one to be checked
-	_, out := timed(fmt.Sprintf("head -c %d /dev/urandom >%s; $RC run true", editSize, edited))
-	if !strings.Contains(out, edited) && !strings.Contains(out, "only part") {
-		t.Errorf("no warning about an edit: %s", out)
+	_, out := timed(fmt.Sprintf("head -c %d /dev/urandom >%s; ! $RC run true", editSize, edited))
+	if !strings.Contains(out, edited) {
+		t.Errorf("the refusal does not name the edit: %s", out)
 	}
 	var result struct {
 		Synced []struct {

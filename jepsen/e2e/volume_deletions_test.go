@@ -14,7 +14,7 @@ func TestTheLocalCopyOfAnOutputVolumeMatchesTheVolume(t *testing.T) {
 	u.must(download + "; rc fetch last out/p3")
 	u.says(0, `rc run sh -c 'rm out/p? out/m/model.pt; echo job >out/p4'`, `(?s)moved out/p1 and 1 more to .rc/trash/.*kept your out/m/model.pt and 1 more`)
 	u.wants("echo out/*; cd .rc/trash/*; echo out/*", "out/ck out/m out/p3 out/p4\nout/p1 out/p2")
-	u.says(0, "echo own >out/p4; rc run --no-mirror --sync . --fetch sh -c 'echo new >out/p4'", "kept your out/p4")
+	u.says(0, "echo own >out/p4; rc run --ignore-changes --no-mirror --sync . --fetch sh -c 'echo new >out/p4'", "kept your out/p4")
 	u.wants("rc fetch last --force; cat out/p4* .rc/displaced/*/out/p4", "new\nown")
 
 	// Each hint prints a command that fixes the failure.
@@ -22,8 +22,9 @@ func TestTheLocalCopyOfAnOutputVolumeMatchesTheVolume(t *testing.T) {
 	u.must("rc run --each n=1 touch out/f; rc run --each n=1 true; ls out/a-*/j-*/f out/p4")
 	u.must(u.says(1, "rc run touch data/cache", `Make it writable: (.*)`) + "; rc run touch data/cache")
 
-	clearOut := u.says(0, "rm -r out; rc run test -e out/p4", `you deleted the local files in out/, .* had 3 files .*: (.*)`)
-	u.wants("rc run true 2>&1 | grep -c 'you deleted' || true; rc fetch", "0")
+	u.must("rm -r out; rc run test -e out/p4; rc run touch out/m/model.pt") // only weights make a deletion count
+	clearOut := u.says(2, "rm -r out; rc run true", `weights in "out", which you deleted(?s).*permanently: ([^\n]*)`)
+	u.must("rc run --ignore-changes test -e out/p4; rc run true; rc fetch")
 	u.wants(clearOut+" --yes >&2; rc run touch out/p5; cat out/p4 out/p5 out/ck/tag", "new\n7")
 
 	// Commands that name a job from before a move use the volume on its new host.

@@ -54,9 +54,9 @@ func TestAFrameworksCheckpointSurvivesTheNextRunAndCanBeRestored(t *testing.T) {
 			if warning := run("rc run true 2>&1"); strings.Contains(warning, "rc volume sync") {
 				t.Errorf("rc warns although the user has edited nothing:\n%s", warning)
 			}
-			warning := run("cp -r " + backup + "/out .; rc run true 2>&1")
-			t.Log(warning)
-			command := printedSync.FindString(warning)
+			refusal := run("cp -r " + backup + "/out .; ! rc run true 2>&1")
+			t.Log(refusal)
+			command := printedSync.FindString(refusal)
 			if command == "" {
 				t.Fatal("rc did not say that the job will not see the restored checkpoint")
 			}

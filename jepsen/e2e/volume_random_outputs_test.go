@@ -77,7 +77,7 @@ func (r *volumeTrial) readWarnings(k *checkout, stderr string) {
 			k.told[name] = line
 		}
 		command := printedFetch
-		if k.edited[name] {
+		if _, isEdited := k.edited[name]; isEdited {
 			command = printedSync
 		}
 		for _, printed := range command.FindAllString(stderr, -1) {
@@ -97,12 +97,12 @@ func commandCovers(command, name string) bool {
 	})
 }
 
-// checkWarnedOfEdits requires that rc has warned, in this run or an earlier one, about each local
-// edit that the job did not see.
-func (r *volumeTrial) checkWarnedOfEdits(k *checkout, unseen map[string]string) {
+// checkRefusedEdits requires that rc has refused this run or an earlier one for each replaced file
+// that the job did not see.
+func (r *volumeTrial) checkRefusedEdits(k *checkout, unseen, volume map[string]string) {
 	for name, line := range unseen {
-		if k.edited[name] && k.told[name] != line {
-			r.t.Fatalf("step %d: without a warning, the job did not see %s's edit of %s", r.step, k.name, name)
+		if k.edited[name] && volume[name] != "" && k.told[name] != line {
+			r.t.Fatalf("step %d: without a refusal, the job did not see %s's edit of %s", r.step, k.name, name)
 		}
 	}
 }
@@ -125,8 +125,9 @@ func (r *volumeTrial) checkOutputs(k *checkout) {
 		dir := path.Dir(name)
 		isCheckpoint := local[weightsIn(dir)] != "" && (name == weightsIn(dir) || name == configIn(dir))
 		isSpared := volume[name] == "" && k.spared[name] == line
+		_, isEdited := k.edited[name]
 		switch {
-		case k.edited[name]: // the next submission warns
+		case isEdited: // see checkRefusedEdits
 		case !isCheckpoint && !isSpared && k.own[name] == "":
 			r.t.Fatalf("step %d: %s of %s contains %q, want %q", r.step, name, k.name, line, volume[name])
 		case k.told[name] != line:
@@ -152,7 +153,7 @@ func (r *volumeTrial) writeNotes(k *checkout) {
 	name := fmt.Sprint("out/", pickOne(r.rand, []string{"", "preds/"}), "notes-", r.step)
 	k.own[name] = r.nextTag(k)
 	r.must(k, fmt.Sprintf("mkdir -p %s; echo %s >%s", path.Dir(name), k.own[name], name))
-	k.edited[name] = true
+	k.edited[name] = false
 }
 
 // prepareDownload trains until the volume has a checkpoint, and returns a command that downloads it.
@@ -224,7 +225,7 @@ func (r *volumeTrial) deleteWeights(k *checkout) {
 }
 
 // restore copies a backup from any checkout into out/, and syncs it so that later jobs read it.
-// Before the sync, it runs a job to trigger rc's warning. That job may overwrite the volume's
+// Before the sync, it runs a job to trigger rc's refusal. That job may overwrite the volume's
 // checkpoint once more.
 func (r *volumeTrial) restore(k *checkout) {
 	if len(r.backups) == 0 {
@@ -236,13 +237,13 @@ func (r *volumeTrial) restore(k *checkout) {
 	k.protect(dir, backup.savedModel)
 	for _, name := range []string{weightsIn(dir), configIn(dir)} {
 		if k.own[name] != before[name] {
-			k.edited[name] = true
+			k.edited[name] = before[name] != ""
 			delete(k.told, name)
 		}
 	}
 	stderr := r.runJob(k, "rc run %s", pickOne(r.rand, []string{"sh train.sh", r.nextTraining(k)}))
 	if !slices.ContainsFunc(printedSync.FindAllString(stderr, -1), func(command string) bool { return commandCovers(command, configIn(dir)) }) {
-		// The backup equals the download or the volume's version, so rc had no edit to report.
+		// The backup is an addition, or equals the download or the volume's version.
 		stderr = fmt.Sprint("rc volume sync ", weightsIn(dir), " ", configIn(dir))
 	}
 	r.pasteSync(k, stderr, dir)
@@ -256,13 +257,18 @@ func (r *volumeTrial) restore(k *checkout) {
 func (r *volumeTrial) editConfig(k *checkout) {
 	dir := pickOne(r.rand, checkpointDirs)
 	name, line := configIn(dir), r.nextTag(k)
+	replaces := r.firstLines(k.home, "out")[name] != ""
 	r.must(k, fmt.Sprintf("mkdir -p %s; echo %s >%s", dir, line, name))
 	r.noteSaved(k.home)
 	if k.own[name] != "" {
 		k.own[name] = line
 	}
-	k.edited[name] = true
-	r.pasteSync(k, r.runJob(k, "rc run %s", "sh train.sh"), dir)
+	k.edited[name] = replaces
+	stderr := r.runJob(k, "rc run %s", "sh train.sh")
+	if !printedSync.MatchString(stderr) { // the file is an addition
+		stderr = "rc volume sync " + name
+	}
+	r.pasteSync(k, stderr, dir)
 	r.noteSaved(k.twin.home)
 	if got := r.firstLines(k.twin.home, "out")[name]; got != line {
 		r.t.Fatalf("step %d: rc's command left %q in %s, want %q", r.step, got, name, line)
@@ -274,7 +280,7 @@ func (r *volumeTrial) editConfig(k *checkout) {
 // A first attempt may be interrupted.
 func (r *volumeTrial) pasteSync(k *checkout, stderr, dir string) {
 	r.finishCommands(k)
-	for _, command := range printedSync.FindAllString(stderr, -1) {
+	for _, command := range slices.Compact(printedSync.FindAllString(stderr, -1)) {
 		if r.rand.IntN(2) == 0 {
 			r.run(k, r.interrupted(command+" --yes", 500))
 		}

@@ -49,14 +49,17 @@ type checkout struct {
 	twin colleague
 	host string // destination of the most recently started move
 
-	// synced are the versions of data/ that a job may see after rc has warned about unsynced
+	// synced are the versions of data/ that a job may see while the user ignores unsynced
 	// changes. After an interrupted sync, both the old and the new version are acceptable.
 	synced []string
+	// ignored are the local versions of data/ for which rc has refused a job.
+	ignored []string
 	// unfinished are interrupted commands. Until they are repeated, rc may refuse to run a job.
 	unfinished []string
 	// own are the local files that rc must not delete or replace, with their first lines.
 	own map[string]string
-	// edited are the local files in out/ that the user has written and not synced.
+	// edited are the local files in out/ that the user has written and not synced. The value is
+	// true if the user has replaced a version from the volume, so that rc must refuse a job.
 	edited map[string]bool
 	// spared are the local files that rc keeps when a job deletes them from the volume: files that
 	// the user uploaded or fetched by name.
@@ -200,14 +203,19 @@ func (r *volumeTrial) nextTraining(k *checkout) string {
 // runJob runs a command with rc and in the twin, and compares what the two runs find. It returns
 // rc's messages.
 func (r *volumeTrial) runJob(k *checkout, format, command string) (stderr string) {
-	unseen := r.unseenOutputs(k)
+	unseen, volume := r.unseenOutputs(k), r.firstLines(k.twin.home, "out")
 	got, stderr, _ := r.run(k, fmt.Sprintf(format, command))
-	// Keep the messages of a refused attempt, because rc warns about out/ only once.
-	refused := ""
 	if ran := strings.Contains(got, "=="); !ran && len(k.unfinished) > 0 {
-		refused = stderr
 		r.finishCommands(k)
 		got, stderr, _ = r.run(k, fmt.Sprintf(format, command))
+	}
+	refused := ""
+	if strings.Contains(stderr, "add --ignore-changes") {
+		refused = stderr
+		if strings.Contains(refused, "rc volume sync data") {
+			k.ignored = append(k.ignored, r.localData(k))
+		}
+		got, stderr, _ = r.run(k, fmt.Sprintf(format, "--ignore-changes "+command))
 	}
 	want, _ := k.twin.try(command) // some runs crash on purpose, so an error is expected
 	r.noteSaved(k.twin.home)
@@ -216,12 +224,11 @@ func (r *volumeTrial) runJob(k *checkout, format, command string) (stderr string
 	if gotOut != wantOut {
 		r.t.Fatalf("step %d: the job found these outputs:%s\nwant:%s", r.step, gotOut, wantOut)
 	}
-	r.checkWarnedOfEdits(k, unseen)
-	warned := strings.Contains(stderr, "rc volume sync data")
+	r.checkRefusedEdits(k, unseen, volume)
 	switch {
 	case gotData == wantData:
-	case !warned:
-		r.t.Fatalf("step %d: without a warning, the job read:\n%swant:\n%s", r.step, gotData, wantData)
+	case !slices.Contains(k.ignored, wantData):
+		r.t.Fatalf("step %d: without a refusal, the job read:\n%swant:\n%s", r.step, gotData, wantData)
 	case !slices.Contains(k.synced, gotData):
 		r.t.Fatalf("step %d: the job read data that was never synced:\n%swant one of %q", r.step, gotData, k.synced)
 	}

@@ -20,7 +20,7 @@ func TestARenamedProjectWorksAsBefore(t *testing.T) {
 
 	u := c.inProject("eve")
 	dir := u.says(0, "rc volume add out --outputs", `is at (\S+)`)
-	u.says(0, "rc run sh step; "+commitAll+"git clean -fdxq; rc run true", "jobs still see the volume")
+	u.says(2, "rc run sh -c 'sh step; touch out/w.pt'; "+commitAll+"git clean -fdxq; rc run true", "which you deleted")
 
 	// A project without declared volumes gets its ID from the first fetch.
 	run := "rc run --sync . --fetch --volume out=" + dir + ":outputs sh step"

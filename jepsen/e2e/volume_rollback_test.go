@@ -12,12 +12,13 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.must(`rc volume add out --outputs
 		echo 'mkdir -p out/final; cd out; echo $1 | tee final/config.json final/model.pt >loss.csv; truncate -s 11M final/model.pt' >train
 		echo 'cat out/final/config.json; head -n1 out/final/model.pt' >show`)
-	const upload = `warning: the job will not see your local changes[^\n]*\s+Upload them: (rc volume sync [^\n]*)`
+	const upload = `which you replaced(?s).*discard that version: (rc volume sync [^\n]*)`
 	u.wantsNoWarning("rc run sh train good; rc fetch last out/final; cp -a out/final ../good; rc run sh train bad; rc fetch last out/final; rc run true")
 
-	// Only the first submission warns.
 	restore := "rm -r out/final; cp -a ../good out/final; "
-	sync := u.says(0, restore+"rc again last", upload)
+	sync := u.says(2, restore+"rc again last", upload)
+	u.says(2, "rc run true", upload)
+	u.says(0, "rc run --ignore-changes true", "ignoring this change")
 	u.wantsNoWarning("rc run true")
 	u.says(3, "rc volume sync --yes", "no data volume")
 	u.says(2, sync, `permanently overwrite 2 files(?s).*add --yes`)
@@ -31,22 +32,29 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	// The backup equals the last download.
 	u.must("rc run sh train worse; rc run touch out/final/stray.json")
 	u.wants("sh show", "good\ngood")
-	u.must(u.says(0, restore+"rc run true", upload) + " --yes")
+	// The first choice keeps the host's version.
+	u.must(u.says(2, restore+"rc run true", `which you replaced\s+[^:]*: (.*)`) + " --yes")
+	u.wants("head -qn1 .rc/saved/*/final/[cm]*", "worse\nworse")
 	u.wants("rc run sh -c 'sh show; ls out/final'", "good\ngood\nconfig.json\nmodel.pt")
 	u.must("mkdir out/one; echo 1 >out/one/last.ckpt; truncate -s 11M out/one/last.ckpt; rc volume sync out/one --yes")
-	u.must("mv out/one ../one; rc run truncate -s 12M out/one/last.ckpt; rm -rf out/one; mv ../one out")
-	u.must(u.says(0, "rc run true", upload) + " --yes")
+	u.must("mv out/one ../one; rc run --ignore-changes truncate -s 12M out/one/last.ckpt; rm -rf out/one; mv ../one out")
+	u.must(u.says(2, "rc run true", upload) + " --yes")
+
+	// A deleted run starts again, and the first choice keeps its weights.
+	u.must("rc run sh -c 'mkdir -p out/two/ck; echo 1 >out/two/a.log; truncate -s 11M out/two/ck/last.ckpt'; rm -r out/two")
+	u.must(u.says(2, "rc run true", `weights in "out/two", which you deleted\s+[^:]*: (.*)`) + " --yes")
+	u.must("rc run test ! -e out/two; test -s .rc/saved/*/two/ck/last.ckpt")
 
 	// Weights that exist only on the host are never deleted.
 	u.must("rc run touch out/final/optimizer.pt; rm -f out/final/optimizer.pt; echo edited >out/final/config.json")
-	startAgentWith(t, u.env).must("&& rc volume sync out/final)", "run", `{"command":"true","sync":%q,"max_runtime":"1h"}`, u.home)
+	startAgentWith(t, u.env).refuses("&& rc volume sync out/final)", "run", `{"command":"true","sync":%q,"max_runtime":"1h"}`, u.home)
 	const refused = "rc volume sync out/final --yes --force"
 	u.says(0, u.says(125, refused, `upload single files: (.*)`)+" --yes", "mix of two checkpoints")
 	u.wants("rc run sh -c 'sh show; ls out/final/opt*'", "edited\ngood\nout/final/optimizer.pt")
 	u.must(u.says(125, refused, `sync again: (.*)`) + " --yes; " + refused)
 
 	// A conflict copy (loss.volume.csv) does not count as a local change, and is not uploaded.
-	u.says(0, "echo mine >out/loss.csv; rc run sh -c 'echo job >out/loss.csv'; test -e out/loss.volume.csv", upload)
+	u.must("echo mine >out/loss.csv; rc run sh -c 'echo job >out/loss.csv'; test -e out/loss.volume.csv")
 	u.wantsNoWarning("touch out/loss.volume.csv out/.DS_Store out/.x.rc-part; rc run --detach true; rc wait last")
 	u.must("rc volume sync out --yes")
 	u.wants("rc run sh -c 'cat out/loss*; ls -A out'", "mine\nfinal\nloss.csv\none")
@@ -63,7 +71,7 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.must("rc volume sync out/final --yes & until [ -e " + c.Agent.Path(path.Dir(dir)+"/.out.rc/syncing") + " ]; do kill -0 $!; done; kill -9 $!; rc kill --mine")
 	u.says(125, "rc fetch last out/final", "mix of two versions")
 	u.says(125, "rc volume sync out/loss.csv --yes", "Finish it first: rc volume sync out/final")
-	u.must(`id=$(rc run --detach sh show); timeout 60 sh -c "until rc why $id | grep -q interrupted; do sleep 0.1; done"; rc kill $id`)
+	u.must(`id=$(rc run --detach --ignore-changes sh show); timeout 60 sh -c "until rc why $id | grep -q interrupted; do sleep 0.1; done"; rc kill $id`)
 	u.says(0, "rc volume sync out --yes", "finishing the interrupted sync of out/final")
 	u.wants("rc run sh -c 'sh show; ls out/other.pt'", "good\ngood\nout/other.pt")
 }

@@ -65,7 +65,7 @@ func TestVolumesAreNamedAndSavedBeforeAHostOrUserLeaves(t *testing.T) {
 	c.onHost(box, asRootOnHost+volumeStep(t, "Restore volumes"))
 	ann.says(0, "rm out/best.pt; rc volume add out --on box", "already exists")
 	c.MustRC("undrain", "box")
-	ann.says(0, "rc run sh -c 'cp out/best.pt out/copy.pt' && cat out/copy.pt", "weights")
+	ann.says(0, "rc run --ignore-changes sh -c 'cp out/best.pt out/copy.pt' && cat out/copy.pt", "weights")
 
 	t.Log("the owner moves a volume off a drained host")
 	c.MustRC("drain", "box")

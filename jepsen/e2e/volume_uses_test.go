@@ -82,7 +82,7 @@ func TestClearTakesSeveralPathsAndNamesOnlyCopies(t *testing.T) {
 
 	u.says(3, "rc volume clear out/a elsewhere --yes", "not in a volume")
 	u.says(3, "rc volume clear out/a/log out/typo out/a out/b,c data/mine.csv --yes", `deleted "a", "b,c" in .* and "mine.csv" in .*\n.*cannot find "typo"`)
-	u.wants("rc run find data out -type f", "out/d/best.pt")
+	u.wants("rc run --ignore-changes find data out -type f", "out/d/best.pt")
 	if audit := c.MustRC("audit"); !strings.Contains(audit, "delete files in a volume on host box") {
 		t.Errorf("the audit log lacks the deletion:\n%s", audit)
 	}

@@ -16,7 +16,7 @@ import (
 // different records:
 //
 //   - "data" is read-only, and its copy on the host "spare" has missed a sync.
-//   - "notes" is read-only, and ann has turned off the warning about its local changes.
+//   - "notes" is read-only, and ann has turned off the check for its local changes.
 //   - "out" is an output volume that has moved from "spare" to "box". It contains outputFiles.
 //   - "logs" was added with --shared for the directory sharedVolume, which ann has confirmed.
 const checkoutProject = mirrorProject("checkout")
@@ -121,7 +121,7 @@ func (o *opened) useFetchRecords() {
 	must(o.t, os.Remove(o.path(p.path("out/removed"))))
 	must(o.t, os.RemoveAll(o.path(p.path("logs"))))
 
-	_, warnings := o.outputOf(o.commandIn(p, o.bin.RC, "run", "--detach", "--no-mirror", "-d", "box:gpu0", "--", "true"))
+	_, warnings := o.outputOf(o.commandIn(p, o.bin.RC, "run", "--detach", "--no-mirror", "--ignore-changes", "-d", "box:gpu0", "--", "true"))
 	fetch := o.commandIn(p, o.bin.RC, "wait", "--fetch", c.Job)
 	fetch.Dir = o.dir // outside the project, so rc must find it from the job's origin record
 	_, messages := o.outputOf(fetch)
@@ -150,8 +150,8 @@ func (o *opened) useFetchRecords() {
 	if strings.Contains(messages, "out/large") {
 		o.t.Errorf("the fetch reports a large file again:\n%s", messages)
 	}
-	if !strings.Contains(warnings, "you deleted the local files") {
-		o.t.Errorf("a submission does not report that jobs still see the files in logs:\n%s", warnings)
+	if !strings.Contains(warnings, "which you replaced") {
+		o.t.Errorf("a submission does not report the replaced files in out:\n%s", warnings)
 	}
 }
 
@@ -163,12 +163,12 @@ func (o *opened) useVolumeState() {
 		return
 	}
 	submit := func() (id, messages string) {
-		id, messages = o.outputOf(o.commandIn(p, o.bin.RC, "run", "--detach", "--no-mirror", "-d", "box:gpu0", "--", "sh", "-c", "read a < data/added; read b < out/updated; echo $a $b"))
+		id, messages = o.outputOf(o.commandIn(p, o.bin.RC, "run", "--detach", "--no-mirror", "--ignore-changes", "-d", "box:gpu0", "--", "sh", "-c", "read a < data/added; read b < out/updated; echo $a $b"))
 		return strings.TrimSpace(id), messages
 	}
 	o.write(p.path("notes/edited"), "second\n")
 	id, messages := submit()
-	if strings.Contains(messages, "rc volume") {
+	if strings.Contains(messages, "rc volume") || strings.Contains(messages, `"data`) || strings.Contains(messages, `"notes`) {
 		o.t.Errorf("rc warns about the stored volumes:\n%s", messages)
 	}
 	o.expectEnd(id, "succeeded", "first second\n")
@@ -185,7 +185,7 @@ func (o *opened) useVolumeState() {
 	o.write(p.path("data/input"), "second\n")
 	id, messages = submit()
 	if !strings.Contains(messages, `"data/input"`) {
-		o.t.Errorf("rc does not warn about the changed data/input:\n%s", messages)
+		o.t.Errorf("rc does not report the changed data/input:\n%s", messages)
 	}
 	o.waitJob(id, "succeeded")
 
@@ -211,7 +211,7 @@ func (o *opened) renameCheckout() {
 	for _, name := range []string{"conflict", "named"} { // no fetch has written out/named since the upgrade
 		o.write(c.Dirs.onHost("out/"+name), "third\n")
 	}
-	o.inProject(renamed, o.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "-c", ":")
+	o.inProject(renamed, o.bin.RC, "run", "--ignore-changes", "-d", "box:gpu0", "--", "sh", "-c", ":")
 	for name, want := range map[string]string{"conflict": "mine\n", "conflict.volume": "third\n", "named": "third\n", "cleared": "first\n"} {
 		o.expectFile(renamed.path("out/"+name), want)
 	}

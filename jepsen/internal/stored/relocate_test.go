@@ -139,7 +139,7 @@ func (o *opened) withPresentInodes(records string) string {
 }
 
 // relocateVolumeState rewrites the paths in every checkout's volume record. It also renames the
-// marker file that turns off the warning about local changes in the volume "notes".
+// marker file that turns off the check for local changes in the volume "notes".
 func (o *opened) relocateVolumeState(c *checkout) {
 	machines, err := fs.Glob(os.DirFS(o.dir), filepath.Join(volumeStateDir, "*", "machine"))
 	if err != nil || len(machines) != 1 {

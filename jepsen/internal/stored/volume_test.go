@@ -163,7 +163,8 @@ func (o *opened) runWithVolumes() {
 	member := o.waitJob(v.Member, "succeeded")
 	o.expectFile(v.Dirs.onHost("out/"+member.Array+"/"+member.ID+"/score"), "4\n")
 
-	o.inProject(p, o.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "train.sh")
+	// out/edited was replaced, and the archive omits the times of the files in data.
+	o.inProject(p, o.bin.RC, "run", "--ignore-changes", "-d", "box:gpu0", "--", "sh", "train.sh")
 	o.expectFile(v.Dirs.onHost("out/step"), "2\n")
 	o.expectFile(p.path("out/step"), "2\n")
 	o.expectFile(p.path("plots/loss"), "samples 2\n")
