@@ -191,6 +191,7 @@ func (v *againCmd) Run(a *app) error {
 	a.follow(func() *wire.Job { return r.Job })
 	r.Files, r.merge = v.Sync, v.Merge
 	r.IgnoreChanges = v.IgnoreChanges
+	r.Detached = v.Detach
 	if v.Notify != "" || v.NoNotify {
 		again.Changes.Notify = &r.notify
 	}

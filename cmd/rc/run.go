@@ -14,7 +14,6 @@ import (
 	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
@@ -257,6 +256,7 @@ func (v *runCmd) Run(a *app) error {
 	a.fetches, r.Mirror = v.Fetch, v.Mirror
 	r.MirrorHome = v.MirrorHome
 	r.IgnoreChanges = v.IgnoreChanges
+	r.Detached = v.Detach
 	r.LocalPackages, r.DeclinesPackages = v.LocalPackages, v.declinesPackages
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	r.Volumes, r.VolumeSources = v.volumes, v.sources
@@ -483,7 +483,7 @@ type runner struct {
 
 // cluster returns the access to jobs through c, and prints its events.
 func (a *app) cluster(c *client.Client) job.Cluster {
-	return job.Cluster{Client: c, Config: a.conf, Now: a.now, StateCache: &a.volumeState, ChangedPaths: files.ChangedPaths, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
+	return job.Cluster{Client: c, Config: a.conf, Now: a.now, StateCache: &a.volumeState, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
 		if _, assigned := e.(job.Assigned); assigned {
 			if m, copying := a.stderr.(*meter); copying {
 				m.restart() // the wait in the queue is not a part of the copy

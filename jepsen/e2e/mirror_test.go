@@ -50,7 +50,7 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.says(127, "rc run ./missing", "the host lacks this file")
 
 	id := u.must("id=$(rc run --detach sh step); rc wait $id >&2; echo $id")
-	u.must(u.says(0, "rc run true", "this job will not see the results of "+id+`(?s:.*?)Fetch: (.*)`))
+	u.must(u.says(2, "rc run true", id+` replaced "out/step"`+overwriteStep))
 	u.wants("rc again "+id+" --mirror; rc again last --resume; cat out/step", "5\n6\n6")
 	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)ignored generated files are not sent to job arrays: out/.*\n1\n`)
 	u.says(0, "rc run --each n=1 true", `^rc: array a-`) // the rule is explained once
@@ -89,7 +89,7 @@ func TestAMirrorRemindsOfAnEarlyFetchUntilItsFilesAreCompared(t *testing.T) {
 	if out := u.says(0, compare+" out; rc run cat out/step", `(?s).*already here.*\n1\n.*`); strings.Contains(out, "not see") {
 		t.Errorf("want no reminder, got: %s", out)
 	}
-	fetch := u.says(0, fmt.Sprintf(fetchEarly, 2, "echo 7 >../late; rc cp ../late $id:out/step"), `final results of j-\d+. Fetch: (.*)`)
+	fetch := u.says(2, fmt.Sprintf(fetchEarly, 2, "echo 7 >../late; rc cp ../late $id:out/step"), `replaced "out/step"`+overwriteStep)
 	u.wants(fetch+"; rc run cat out/step", "7")
 }
 
@@ -99,7 +99,7 @@ func TestAMirrorNeverMixesAFolder(t *testing.T) {
 	u := c.inProject("ann")
 	u.must("rc run sh step")
 	id := u.must("rc run --detach sh -c 'sh step; sh step; echo 1 >top'")
-	u.says(0, "rc run sh step; rc wait --fetch "+id, "put the job's files in "+id+"/out/, because out/step is from j-")
+	u.says(0, "rc run --ignore-changes sh step; rc wait --fetch "+id, "put the job's files in "+id+"/out/, because out/step is from j-")
 	u.wants("echo out/* j-*/out/* top*; rm -r j-*", "out/at-2 out/step "+id+"/out/at-3 "+id+"/out/step top")
 
 	id = u.says(3, "rc run sh -c 'sh step; truncate -s 1100M out/big; exit 3'", `Fetch the rest: rc fetch (\S+)`)

@@ -26,7 +26,7 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	first := detached(ann, "sh -c 'sh step; echo best >out/best'")
 	second := detached(ann, "--from "+first+":out sh step")
 	ann.says(125, "rc volume add out --on box", "are on far(?s:.*?)Create it there: rc volume add out --on far")
-	outside := detached(ann, "touch score")
+	outside := detached(ann, "--ignore-changes touch score")
 	ann.says(0, "rc volume add out", "uploaded 5 B")
 	ann.says(0, "rc run true", "will not see the results of "+outside+", which") // the volume has the others
 	ann.wants("rc run sh -c 'echo out/*; sh step'", "out/at-3 out/best out/notes out/step\n4")

@@ -50,6 +50,8 @@ type List struct {
 	transfers     *Transfers
 	wantsReceipts bool // Query.Receipts
 	inventories   []inventory
+	// unreached says why a host that may have more results or deletions could not be listed.
+	unreached string
 	// shared parallels Warnings, but omits job IDs from the text so that identical warnings from
 	// array members can be grouped.
 	shared []sharedWarning
@@ -178,25 +180,33 @@ func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	return l.finish(q)
 }
 
-// ChangedPaths returns the files that a job wrote or deleted, and whether all of them could be listed.
-// Each path maps to its modification time, which is zero for a deletion.
-func ChangedPaths(ctx context.Context, c *client.Client, id string) (paths map[string]time.Time, complete bool) {
+// ChangedPaths returns the files that a job wrote, and with --mirror those that it deleted. Each
+// path maps to its modification time, which is zero for a deletion. c must identify itself as the
+// job's owner. Results that no longer exist are omitted, and any other gap in the list is an error.
+func ChangedPaths(ctx context.Context, c *client.Client, id string) (map[string]time.Time, error) {
 	view, err := c.JobView(ctx, id)
 	if err != nil {
-		return nil, false
+		return nil, err
 	}
-	list, err := OfJob(ctx, c, view, Query{Path: ".", Deleted: true})
-	if err != nil {
-		return nil, false
+	list, err := OfJob(ctx, c, view, Query{Path: ".", Deleted: view.Job.Mirror != nil})
+	switch {
+	case err != nil && failure.CodeOf(err) == failure.ExitNotFound:
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case list.unreached != "":
+		return nil, errors.New(list.unreached)
 	}
-	paths = map[string]time.Time{}
-	for _, name := range list.Deleted {
-		paths[name] = time.Time{}
+	paths := map[string]time.Time{}
+	if view.Job.Mirror != nil {
+		for _, name := range list.Deleted {
+			paths[name] = time.Time{}
+		}
 	}
 	for _, f := range list.Files {
 		paths[f.Path] = f.Modified
 	}
-	return paths, !list.Incomplete
+	return paths, nil
 }
 
 func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
@@ -399,6 +409,9 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 			}
 			l.warn(text, shared)
 			l.Incomplete = true
+			if failure.CodeOf(err) != failure.ExitNotFound {
+				l.unreached = text
+			}
 			l.PartlyDeleted = l.PartlyDeleted || failure.CodeOf(err) == failure.ExitNotFound
 			continue
 		}
@@ -406,6 +419,7 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 		if l.volumes == nil {
 			l.volumes = lists[i].volumes
 		}
+		l.unreached = cmp.Or(l.unreached, lists[i].unreached)
 		l.Deleted = append(l.Deleted, lists[i].Deleted...)
 		l.inventories = append(l.inventories, lists[i].inventories...)
 		l.shared, l.Incomplete = append(l.shared, lists[i].shared...), l.Incomplete || lists[i].Incomplete

@@ -32,6 +32,8 @@ type origin struct {
 	Dir string `json:"dir,omitempty"`
 	// At is the time of the submit by the clock of this machine; zero for an rc of 0.5.0 or earlier.
 	At time.Time `json:"at,omitzero"`
+	// Request is the request ID of the submission.
+	Request string `json:"request,omitempty"`
 	// Mirror: Sync was sent with --mirror. Below feature level 7, a cluster does not record that.
 	Mirror bool `json:"mirror,omitempty"`
 	// LocalPackages is set if the job was submitted with --local-packages. GotPackages is set if
@@ -192,7 +194,7 @@ func (o origin) write(id string, submitted time.Time) {
 // recordOrigin runs after a submit.
 func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	secrets := o.Secrets
-	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now(), Mirror: r.Mirror}
+	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now(), Request: o.RequestID, Mirror: r.Mirror}
 	r.origin.LocalPackages, r.origin.GotPackages = r.LocalPackages, r.sendsPackages()
 	r.origin.DeclinedPackages = r.DeclinesPackages
 	if r.again != nil {

@@ -12,7 +12,6 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/textfmt"
@@ -180,7 +179,7 @@ func advice(err error) string {
 
 // cluster returns the access to jobs, whose events go to n. n may be nil.
 func (t *Tools) cluster(n *notes) job.Cluster {
-	c := job.Cluster{UnknownDirectory: true, ChangedPaths: files.ChangedPaths, Client: t.client, Config: t.conf, Now: t.Now}
+	c := job.Cluster{UnknownDirectory: true, Client: t.client, Config: t.conf, Now: t.Now}
 	if n != nil {
 		c.Events = n.record
 	}
@@ -190,6 +189,7 @@ func (t *Tools) cluster(n *notes) job.Cluster {
 // track returns a tracker for a job of the user.
 func (t *Tools) track(ctx context.Context, n *notes) submit.Tracker {
 	r := submit.New(ctx, t.cluster(n), t.conf.Submitter)
+	r.Detached = true // a job outlives the call
 	r.Elsewhere, r.Tool = true, true
 	return r
 }

@@ -23,6 +23,11 @@ const coarseTick = 2 * time.Second
 // nativeSources lists the extensions of source files that PyTorch compiles into extensions.
 var nativeSources = strings.Fields(".c .cc .cpp .cxx .c++ .h .hh .hpp .hxx .inc .inl .ipp .tpp .cu .cuh .hip .sycl")
 
+// IsNativeSource reports whether a file is a C, C++ or CUDA source file.
+func IsNativeSource(name string) bool {
+	return slices.Contains(nativeSources, strings.ToLower(path.Ext(name)))
+}
+
 // Outgoing selects the files to upload for one submission.
 type Outgoing struct {
 	// Array is set for a job array, which does not receive ignored outputs.
@@ -37,6 +42,9 @@ type Outgoing struct {
 	Advisor Advisor
 	// CacheDir, if set, is the directory for worktree's cache, which speeds up building .git.
 	CacheDir string
+	// Dated, if set, can raise the NotBefore of entries. List calls it before it builds .git, whose
+	// index depends on the modification times.
+	Dated func(*Record, *worktree.Tree) error
 
 	// Select sets the following fields. Warnings and Notes are lines for the user.
 	Warnings []string
@@ -73,6 +81,11 @@ func (o *Outgoing) list(ctx context.Context, r *Record) (*worktree.Tree, error) 
 	}
 	if o.Mirror.Sources, err = r.identify(ctx, tree); err != nil {
 		return nil, err
+	}
+	if o.Dated != nil {
+		if err := o.Dated(r, tree); err != nil {
+			return nil, err
+		}
 	}
 	o.Mirror.Project = fmt.Sprintf("%x", sha256.Sum256([]byte(tree.Project(ctx))))
 	tree.CacheDir = o.CacheDir
@@ -171,7 +184,7 @@ func (r *Record) identify(ctx context.Context, tree *worktree.Tree) (string, err
 		if e.Mode.IsRegular() && f.Contents != r.Outputs[e.Path].Contents {
 			e.NotBefore = f.NotBefore
 		}
-		if slices.Contains(nativeSources, strings.ToLower(path.Ext(e.Path))) {
+		if IsNativeSource(e.Path) {
 			sources = fmt.Appendf(sources, "%q %s\n", e.Path, f.Contents)
 		}
 	}
@@ -199,7 +212,7 @@ func (r *Record) identifyFile(e *worktree.Entry) *sentFile {
 		contents, _ = ContentsOf(r.root, e.Path, e.Size) // the upload reports the error
 	}
 	if f.Contents != "" && f.Contents != contents {
-		f.Spans, f.NotBefore = nil, after(r.Built)
+		f.Spans, f.NotBefore = nil, After(r.Built)
 	}
 	f.Contents, f.Stamp = contents, e.Stamp
 	// Hash the file again next time if it was unreadable or too recent for a reliable stamp.

@@ -129,6 +129,7 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 // submit submits the job or the array with a tracker.
 func (r *submission) submit(ctx context.Context, s *sbatchSettings, t submit.Tracker, o client.SubmitOptions) error {
 	t.Files, t.Members = r.sync, r.members()
+	t.Detached = !s.has("wait")
 	t.LocalPackages = s.has("local-packages")
 	t.IgnoreChanges = r.ignoreChanges
 	if err := t.UseProjectVolumes(); err != nil {

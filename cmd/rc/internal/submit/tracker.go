@@ -13,7 +13,9 @@ type Tracker struct{ *job.Tracker }
 
 // New returns a tracker for a new job of submitter. See job.Cluster.Track for ctx.
 func New(ctx context.Context, cluster job.Cluster, submitter string) Tracker {
-	return Tracker{cluster.Track(ctx, submitter)}
+	t := Tracker{cluster.Track(ctx, submitter)}
+	t.FetchedFiles = fetch.FetchedFiles
+	return t
 }
 
 // Submit validates the job, stores its files, submits it and sets t.Job. If t.Copies is set

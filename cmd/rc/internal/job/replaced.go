@@ -1,0 +1,313 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/worktree"
+	"rcd/wire"
+)
+
+// This file refuses a job that would read a generated file which an earlier job has replaced, or
+// may replace before the job starts.
+
+const (
+	// parallelLookups is well below a host's limit of 32 file transfers, which all users share.
+	parallelLookups = 4
+	// latestJobs is the largest page of jobs that a controller returns.
+	latestJobs = 200
+)
+
+// replacement lists the files of an upload that an earlier job has made outdated.
+type replacement struct {
+	*earlierJob
+	names []string // sorted
+	// unlisted is why the job's results could not be listed. names then has all files that the job had.
+	unlisted error
+	aside    bool // the job's versions are in a directory such as j-12/
+	remains  bool // the cluster still has the results
+}
+
+// checkSynced checks a tree that is sent without --mirror.
+func (r *Tracker) checkSynced(o client.SubmitOptions, u *upload) error {
+	if len(u.inputs()) == 0 {
+		return nil
+	}
+	ctx, cancel := r.queueContext()
+	defer cancel()
+	states, err := r.latestJobs(ctx)
+	if err != nil {
+		return err
+	}
+	var open []mirror.Job
+	for id, state := range states {
+		if state.Array == "" && SyncedDir(state) == u.dir {
+			open = append(open, id)
+		}
+	}
+	slices.SortFunc(open, mirror.Job.Compare)
+	return r.checkEarlier(ctx, o, u, open, open, states)
+}
+
+// checkMirrored checks a tree that is sent with --mirror.
+func (r *Tracker) checkMirrored(o client.SubmitOptions, tree *worktree.Tree) error {
+	ctx, cancel := r.queueContext()
+	defer cancel()
+	return mirror.View(r.Files, func(record *mirror.Record) error {
+		all := record.Recent(len(record.Jobs))
+		open := slices.DeleteFunc(slices.Clone(all), func(j mirror.Job) bool { return !record.Jobs[j].NeedsReminder() })
+		return r.checkEarlier(ctx, o, mirroredUpload(record, tree), all, open, nil)
+	})
+}
+
+// checkReusedUpload checks a rerun that has the files of the earlier job. The user has asked for
+// those files, so only a job that the rerun waits for can make them outdated.
+func (r *Tracker) checkReusedUpload(o client.SubmitOptions) error {
+	if r.again == nil || r.Files != "" || len(r.awaited(o)) == 0 || !mirror.Exists(r.again.origin.Sync) {
+		return nil
+	}
+	ctx, cancel := r.queueContext()
+	defer cancel()
+	repeated, err := r.earlier(r.again.ID)
+	if err != nil || repeated.Bundle == nil {
+		return err
+	}
+	dir := r.again.origin.Sync
+	return mirror.View(dir, func(record *mirror.Record) error {
+		open := slices.DeleteFunc(record.Recent(len(record.Jobs)), func(j mirror.Job) bool {
+			return !record.Jobs[j].NeedsReminder() || !slices.Contains(r.awaited(o), j.ID)
+		})
+		return r.checkEarlier(ctx, o, recordedUpload(record, dir, record.GeneratedInBundle(repeated.Bundle.ID)), nil, open, nil)
+	})
+}
+
+// checkEarlier records the changes that earlier jobs cause. all lists the project's jobs, and open
+// those that may be unfetched, oldest first. states has the jobs that were already read, or is nil.
+func (r *Tracker) checkEarlier(ctx context.Context, o client.SubmitOptions, u *upload, all, open []mirror.Job, states map[mirror.Job]*wire.Job) error {
+	inputs := u.inputs()
+	if len(inputs) == 0 {
+		return nil
+	}
+	// Do not read the members of a large sweep one by one.
+	if states == nil && len(open) > recentJobs {
+		var err error
+		if states, err = r.latestJobs(ctx); err != nil {
+			return err
+		}
+	}
+	loop := r.currentLoop(o, all)
+	found, errs := make([]*replacement, len(open)), make([]error, len(open))
+	var lookups sync.WaitGroup
+	slots := make(chan struct{}, parallelLookups)
+	for i, id := range open {
+		slots <- struct{}{}
+		lookups.Go(func() {
+			defer func() { <-slots }()
+			found[i], errs[i] = r.findReplacement(ctx, u, inputs, id, states[id], loop)
+		})
+	}
+	lookups.Wait()
+	aside, err := r.findAside(ctx, u, inputs)
+	if err := cmp.Or(cmp.Or(errs...), err); err != nil {
+		return err
+	}
+	found = slices.DeleteFunc(append(found, aside...), func(f *replacement) bool { return f == nil })
+	// A repeated request returns the earlier job, and nothing runs.
+	if slices.ContainsFunc(found, func(f *replacement) bool { return f.Request != "" && f.Request == o.RequestID }) {
+		return nil
+	}
+	if found, err = r.withoutSuperseded(ctx, o, found); err != nil {
+		return err
+	}
+	r.addChanges(r.describeReplacements(o, u, found))
+	return r.checkAwaited(ctx, o, u)
+}
+
+// latestJobs returns the user's latest jobs, with one member for each array.
+func (r *Tracker) latestJobs(ctx context.Context) (map[mirror.Job]*wire.Job, error) {
+	owner, err := r.Config.Owner(ctx, r.Client, r.Submitter)
+	if err != nil {
+		return nil, err
+	}
+	list, err := r.Client.Jobs(ctx, client.JobsOptions{Submitter: owner, Limit: latestJobs, ByArray: true})
+	states := map[mirror.Job]*wire.Job{}
+	for i := range list {
+		states[mirror.JobOf(&list[i])] = &list[i]
+	}
+	return states, err
+}
+
+// findReplacement returns which of inputs a job has replaced, or nil. state is the job's state if
+// it was already read.
+func (r *Tracker) findReplacement(ctx context.Context, u *upload, inputs []string, id mirror.Job, state *wire.Job, loop submitLoop) (_ *replacement, err error) {
+	if cached := r.cachedJob(id); cached != nil && (cached.Changed == nil || len(u.replacedBy(cached, inputs)) == 0) {
+		return nil, nil
+	}
+	if state == nil {
+		if state, err = r.lookUp(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	if state == nil { // rc fetch would not find it either
+		r.cacheJob(&earlierJob{Job: id})
+		return nil, nil
+	}
+	if !client.Terminal(state) || loop.includes(state) {
+		return nil, nil
+	}
+	j := earlierJobOf(state)
+	had := slices.DeleteFunc(slices.Clone(inputs), func(name string) bool {
+		file := u.generated[name]
+		return !j.keeps(name) || !u.had(j, name) || (file.By == id && file.Final)
+	})
+	// The results may have been deleted since they were cached.
+	if len(had) == 0 || !r.mayHaveResults(ctx, state) {
+		return nil, nil
+	}
+	switch err := r.listChanges(ctx, j); {
+	case ctx.Err() != nil, failure.IsOverload(err):
+		return nil, cmp.Or(err, context.Cause(ctx))
+	case err != nil:
+		return &replacement{earlierJob: j, names: had, unlisted: err}, nil
+	case j.Changed == nil:
+		return nil, nil
+	}
+	return &replacement{earlierJob: j, names: u.replacedBy(j, had), remains: true}, nil
+}
+
+// findAside returns the inputs whose newer versions a fetch has set aside because of a conflict.
+func (r *Tracker) findAside(ctx context.Context, u *upload, inputs []string) (found []*replacement, err error) {
+	if u.record == nil || r.Files == "" {
+		return nil, nil
+	}
+	for id, aside := range u.record.Aside {
+		if !aside.Complete || u.record.Jobs[id].NeedsReminder() {
+			continue
+		}
+		j := &earlierJob{Job: id, Bundle: aside.Bundle, Sources: aside.Sources, Changed: u.record.ChangesAside(id)}
+		f := &replacement{earlierJob: j, aside: true}
+		for _, name := range inputs {
+			if _, changed := j.Changed[name]; changed && u.had(j, name) {
+				f.names = append(f.names, name)
+			}
+		}
+		if f.names == nil {
+			continue
+		}
+		if j.state, err = r.lookUp(ctx, id); err != nil {
+			return nil, err
+		}
+		f.remains = j.state != nil && r.mayHaveResults(ctx, j.state)
+		found = append(found, f)
+	}
+	return found, nil
+}
+
+// withoutSuperseded drops the files that --from or --resume provides, and leaves each other file
+// only to the newest job that replaced it, because fetching that job settles the older ones. It
+// returns the jobs oldest first.
+func (r *Tracker) withoutSuperseded(ctx context.Context, o client.SubmitOptions, found []*replacement) ([]*replacement, error) {
+	slices.SortFunc(found, func(a, b *replacement) int { return a.Compare(b.Job) })
+	sources, known := r.sources(o), map[string]*earlierJob{}
+	settled := map[string]bool{}
+	for _, f := range slices.Backward(found) {
+		var names []string
+		for _, name := range f.names {
+			ids := sourcesOf(name, sources)
+			if settled[name] || slices.Contains(ids, f.ID) {
+				settled[name] = true
+				continue
+			}
+			provided, err := r.provides(ctx, ids, name, known)
+			if err != nil {
+				return nil, err
+			}
+			if !provided {
+				names = append(names, name)
+			}
+			settled[name] = true
+		}
+		f.names = names
+	}
+	return slices.DeleteFunc(found, func(f *replacement) bool { return f.names == nil }), nil
+}
+
+// provides reports whether one of the source jobs has a version of a file, or may still write one.
+// known caches the jobs.
+func (r *Tracker) provides(ctx context.Context, ids []string, name string, known map[string]*earlierJob) (bool, error) {
+	for _, id := range ids {
+		if describe.IsArrayID(id) { // each member's results go into a directory of their own
+			continue
+		}
+		if known[id] == nil {
+			state, err := r.Client.Job(ctx, id)
+			if err != nil {
+				return false, err
+			}
+			known[id] = earlierJobOf(state)
+			if client.Terminal(state) {
+				if err := r.listChanges(ctx, known[id]); err != nil {
+					return false, fmt.Errorf("cannot check whether %s provides %q: %w", id, name, err)
+				}
+			}
+		}
+		if j := known[id]; !client.Terminal(j.state) || !j.Changed[name].IsZero() {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// sources returns the job's values of --from, and the job of --resume.
+func (r *Tracker) sources(o client.SubmitOptions) []string {
+	sources := o.From
+	if r.again != nil {
+		sources = r.again.sources
+	}
+	if o.Resume != "" {
+		sources = append(slices.Clip(sources), o.Resume)
+	}
+	return sources
+}
+
+// awaited returns the IDs in --after and --after-any, sorted.
+func (r *Tracker) awaited(o client.SubmitOptions) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(o.After, o.AfterAny, r.After, r.AfterAny))))
+}
+
+// checkAwaited records a change for each unfinished job in --after or --after-any that has the same
+// model files. Other generated files are usually prepared data, which a pipeline only reads.
+func (r *Tracker) checkAwaited(ctx context.Context, o client.SubmitOptions, u *upload) error {
+	models := slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool { return !checkpoint.HasModelExtension(name) })
+	if len(models) == 0 || len(r.sources(o)) > 0 {
+		return nil
+	}
+	var found []*replacement
+	for _, id := range r.awaited(o) {
+		if describe.IsArrayID(id) { // its results go to a-12/, and replace nothing
+			continue
+		}
+		state, err := r.Client.Job(ctx, id)
+		if err != nil && failure.CodeOf(err) != failure.ExitNotFound { // the submission reports an unknown job
+			return err
+		}
+		if err != nil || client.Terminal(state) || state.Array != "" {
+			continue
+		}
+		j := earlierJobOf(state)
+		if names := slices.DeleteFunc(slices.Clone(models), func(name string) bool { return !j.keeps(name) || !u.had(j, name) }); len(names) > 0 {
+			found = append(found, &replacement{earlierJob: j, names: names, remains: true})
+		}
+	}
+	r.addChanges(r.describeReplacements(o, u, found))
+	return nil
+}

@@ -1,0 +1,167 @@
+package job
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
+	"rcd/model"
+)
+
+// maxBackupPaths limits the files that a backup command names. Beyond that, it names directories.
+const maxBackupPaths = 5
+
+// describeReplacements returns one change for each job. The choices cover all jobs that the user
+// has not ignored, so that following one does not lead to another refusal.
+func (r *Tracker) describeReplacements(o client.SubmitOptions, u *upload, found []*replacement) (changes []change) {
+	var fresh []*replacement
+	for _, f := range found {
+		c := f.change()
+		changes = append(changes, c)
+		if !r.wasIgnored(c) {
+			fresh = append(fresh, f)
+		}
+	}
+	if fresh != nil {
+		choices := r.choicesFor(o, u, fresh)
+		for i := range changes {
+			changes[i].choices = choices
+		}
+	}
+	return changes
+}
+
+func (f *replacement) isUnfinished() bool { return f.state != nil && !client.Terminal(f.state) }
+
+func (f *replacement) deletes(name string) bool {
+	return f.Changed != nil && f.Changed[name].IsZero()
+}
+
+func (f *replacement) change() change {
+	c := change{key: fmt.Sprint("results of ", f.Job)}
+	name, verb := f.names[0], "replaced"
+	if at := slices.IndexFunc(f.names, func(name string) bool { return !f.deletes(name) }); at >= 0 {
+		name = f.names[at]
+	} else {
+		verb = "deleted"
+	}
+	files := fmt.Sprintf("%q", name)
+	if more := len(f.names) - 1; more > 0 {
+		files += " and " + textfmt.Count(more, "more file")
+	}
+	switch {
+	case f.isUnfinished():
+		c.key = fmt.Sprint("waiting for ", f.Job)
+		c.text = fmt.Sprintf("%s may replace %s, but waiting for a job passes no files, so this job would get your older copy", f.ID, files)
+	case f.unlisted != nil:
+		c.text = fmt.Sprintf("%s may have replaced %s, and rc cannot check (%s)", f.ID, files, textfmt.Line(failure.Of(f.unlisted).Message))
+	case f.aside:
+		c.text = fmt.Sprintf("%s %s %s, but its results are in %[1]s/, so this job would get your older copy", f.ID, verb, files)
+	default:
+		c.text = fmt.Sprintf("%s %s %s, and this job would get your older copy", f.ID, verb, files)
+	}
+	return c
+}
+
+// choicesFor returns the ways to give the job the newer files. A fetch overwrites the local
+// version, which may be the only copy, so it is never the first choice without a backup.
+func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replacement) []string {
+	var ids, fetches []string
+	// A job that cannot wait cannot have sources.
+	inherits := r.hold == "" && r.Service == nil && !o.NoWait
+	effect := "overwriting your older copy"
+	for _, f := range found {
+		ids = append(ids, f.ID)
+		// --from adds and replaces files, but deletes none.
+		inherits = inherits && f.remains && isSource(f.state) && !slices.ContainsFunc(f.names, f.deletes)
+		switch {
+		case f.isUnfinished():
+			fetches = append(fetches, "rc wait --fetch "+f.ID)
+		case f.aside || u.conflictsWith(f.earlierJob, f.names):
+			fetches = append(fetches, "rc fetch "+f.ID+" --force")
+			effect = "overwriting your older copy and moving conflicting files to .rc/displaced"
+		default:
+			fetches = append(fetches, "rc fetch "+f.ID)
+		}
+	}
+	jobs, fetch := strings.Join(ids, ", "), strings.Join(fetches, " && ")
+	if slices.ContainsFunc(found, func(f *replacement) bool { return f.unlisted != nil }) {
+		jobs += " once the host responds"
+	}
+	first := fmt.Sprintf("Back up your copy, then fetch %s: %s && %s", jobs, r.backupCommand(u, found), fetch)
+	if r.again != nil { // its --from replaces the earlier values
+		ids = slices.Concat(r.again.sources, ids)
+	}
+	_, tooMany := model.ParseSources(model.SourceIDs(slices.Concat(o.From, ids)))
+	inherits = inherits && tooMany == nil
+	if inherits {
+		option := "--from " + textfmt.ShellWord(strings.Join(ids, ","))
+		if r.Tool {
+			option = strings.Join(ids, ", ") + " to the argument from"
+		}
+		first = fmt.Sprintf("Use the results of %s, and keep your copy: add %s", jobs, option)
+	}
+	if r.again != nil && r.Files == "" { // a fetch would not change the rerun's files
+		return r.rerunChoices(inherits, first, jobs, fetch)
+	}
+	return []string{first, fmt.Sprintf("Fetch %s, %s: %s", jobs, effect, fetch)}
+}
+
+// rerunChoices is choicesFor for a rerun that has the files of the earlier job.
+func (r *Tracker) rerunChoices(inherits bool, first, jobs, fetch string) []string {
+	if !inherits {
+		return []string{first + " && rc again " + r.again.ID + " --mirror"}
+	}
+	return []string{first, fmt.Sprintf("Fetch %s, overwriting your older copy, and rerun with it: %s && rc again %s --mirror", jobs, fetch, r.again.ID)}
+}
+
+// backupCommand returns a command that archives the outdated files where no job receives them. It
+// appends to the archive, so that repeating it after the fetch loses nothing.
+func (r *Tracker) backupCommand(u *upload, found []*replacement) string {
+	paths := map[string]bool{}
+	for _, f := range found {
+		for _, name := range f.names {
+			paths[name] = true
+		}
+		for name := range f.Changed {
+			if _, generated := u.generated[name]; generated {
+				paths[name] = true
+			}
+		}
+	}
+	if len(paths) > maxBackupPaths {
+		tops := map[string]bool{}
+		for name := range paths {
+			top, _, _ := strings.Cut(name, "/")
+			tops[top] = true
+		}
+		paths = tops
+	}
+	word := pathWord
+	if r.UnknownDirectory {
+		word = func(name string) string { return textfmt.ShellWord(filepath.ToSlash(name)) }
+	}
+	name := "before-" + found[len(found)-1].ID + ".tar"
+	archive := u.dir + "." + name
+	if mirror.Exists(u.dir) {
+		archive = filepath.Join(u.dir, worktree.RecordDir, name)
+	}
+	words := []string{"tar -rf", word(archive)}
+	if dir := word(u.dir); dir != "." {
+		words = append(words, "-C", dir)
+	}
+	for _, name := range slices.Sorted(maps.Keys(paths)) {
+		if strings.ContainsAny(name[:1], "-@") { // tar would not read it as a file
+			name = "./" + name
+		}
+		words = append(words, textfmt.ShellWord(name))
+	}
+	return strings.Join(words, " ")
+}

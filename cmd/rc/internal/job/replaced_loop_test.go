@@ -1,0 +1,39 @@
+package job
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/wire"
+)
+
+func TestOnlyTheSameProgramInAnUnbrokenLoopIsIndependent(t *testing.T) {
+	for _, tc := range []struct {
+		earlier, next string
+		ages          []time.Duration // of the project's jobs, starting with the earlier one
+		want          bool
+	}{
+		{"python train.py --lr 1", "python train.py --lr 2", []time.Duration{50, 25, 1}, true},
+		{"python train.py --stage 1", "python train.py --stage 2", []time.Duration{600}, false},
+		{"python train.py --stage 1", "python train.py --stage 2", []time.Duration{600, 1}, false},
+		{"python train.py", "python train.py", []time.Duration{1}, false},
+		{"uv run python train.py", "uv run python eval.py", []time.Duration{1}, false},
+		{"python -m train", "python -m eval", []time.Duration{1}, false},
+		{"make train", "make eval", []time.Duration{1}, false},
+		{"rc slurm batch train.sbatch", "rc slurm batch eval.sbatch", []time.Duration{1}, false},
+	} {
+		r := Cluster{Now: time.Now}.Track(t.Context(), "ann")
+		r.Detached = true
+		var all []mirror.Job
+		for _, age := range tc.ages {
+			all = append(all, mirror.Job{SubmittedMS: time.Now().Add(-age * time.Second).UnixMilli()})
+		}
+		earlier := &wire.Job{Command: strings.Fields(tc.earlier), SubmittedAt: time.UnixMilli(all[0].SubmittedMS)}
+		if got := r.currentLoop(client.SubmitOptions{Command: strings.Fields(tc.next)}, all).includes(earlier); got != tc.want {
+			t.Errorf("%q, then %q, with jobs %d seconds old: independent is %v, want %v", tc.earlier, tc.next, tc.ages, got, tc.want)
+		}
+	}
+}
