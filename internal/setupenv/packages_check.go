@@ -64,9 +64,9 @@ func (w *builder) runSetup(env string, constraints packagelist.List) error {
 		commands = extendUVOption + commands
 	}
 	script := exec.Command("/bin/sh", "-ec", commands, "setup")
-	text := scriptEnv + "=" + w.Text
+	variables := append(w.local.condaPins(), scriptEnv+"="+w.Text)
 	if len(constraints) == 0 {
-		return w.runCommand(script, text)
+		return w.runCommand(script, variables...)
 	}
 	file := filepath.Join(w.dir, constraintsFile)
 	if err := os.WriteFile(file, []byte(strings.Join(pins(constraints), "\n")+"\n"), 0o600); err != nil {
@@ -82,9 +82,9 @@ func (w *builder) runSetup(env string, constraints packagelist.List) error {
 		}
 		defer func() { _ = os.Remove(hook) }() // without the constraints, it has no effect
 	}
-	return w.runCommand(script, text,
+	return w.runCommand(script, append(variables,
 		"PIP_CONSTRAINT="+strings.TrimSpace(pipSettings()["constraint"]+" "+file),
-		"UV_CONSTRAINT="+strings.TrimSpace(os.Getenv("UV_CONSTRAINT")+" "+file))
+		"UV_CONSTRAINT="+strings.TrimSpace(os.Getenv("UV_CONSTRAINT")+" "+file))...)
 }
 
 // checkInstalled returns a failure if the job would get a published package in place of the
@@ -122,6 +122,9 @@ func (w *builder) checkInstalled(installed map[string]distribution, constraints 
 // output names some of the constraints.
 func (w *builder) explainConflict(err error, constraints packagelist.List, output []byte) error {
 	f, failed := errors.AsType[*failure](err)
+	if message := w.local.explainCondaConflict(output); failed && !isSignal(err) && message != "" {
+		return &failure{f.Code, message}
+	}
 	// Earlier lines also name the packages that were installed. uv wraps its report.
 	report := regexp.MustCompile(`(?s).*(?:No solution found|The conflict is caused by|Could not find a version)(.*)`).FindSubmatch(output)
 	if !failed || isSignal(err) || report == nil {

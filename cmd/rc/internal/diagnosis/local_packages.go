@@ -89,6 +89,10 @@ func capitalized(step string) string { return strings.ToUpper(step[:1]) + step[1
 
 // forIndexPackage returns the advice for a missing module whose local package is from an index.
 func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) string {
+	if p.Conda {
+		return problem + ". " + textfmt.Steps("Conda installed your "+p.Name+", so rc does not install it",
+			"If "+a.setupName()+" runs conda, add the package to environment.yml", "Otherwise, check its name on PyPI, and add it to "+a.setupName())
+	}
 	if a.leftOut(p.Name) != "" {
 		return a.forLeftOut(problem, p)
 	}

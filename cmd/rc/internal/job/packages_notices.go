@@ -64,6 +64,10 @@ func packageNotes(plan python.PackagePlan, project string) (notes []PackageNote)
 	default:
 		add(CopyNote{Text: "the job also gets local packages that its setup does not list. " + inSteps("Packages: "+someOf(names))}, names...)
 	}
+	if plan.CondaOnly != nil {
+		add(Warning{Text: "the job does not get these packages, which conda installed:" + inSteps(someOf(plan.CondaOnly)) +
+			textfmt.Steps(python.CondaAdvice)}, append([]string{"conda"}, plan.CondaOnly...)...)
+	}
 	var left []string
 	for _, p := range plan.LeftOut {
 		if !p.Declared && len(left) < maxNamed {
@@ -103,6 +107,8 @@ func explainPackages(plan python.PackagePlan) *describe.LocalPackages {
 			if binds && !slices.Contains(e.Install, p.Pin()) && !slices.Contains(e.Constraints, p.Pin()) && !slices.Contains(own, p) {
 				e.Constraints = append(e.Constraints, p.Pin())
 			}
+		case packagelist.Conda:
+			e.Constraints = append(e.Constraints, p.Pin())
 		case packagelist.Own:
 			e.Own = append(e.Own, p.Name)
 		}

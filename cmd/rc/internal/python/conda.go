@@ -31,30 +31,36 @@ type condaSpec struct {
 	hasBuild   bool
 }
 
-// readCondaFile returns the conda dependencies in the text of an environment.yml.
-func readCondaFile(name, text string) (specs []condaSpec, err error) {
+// readCondaFile returns the conda dependencies in the text of an environment.yml, and the lines of
+// its pip section.
+func readCondaFile(name, text string) (specs []condaSpec, pip []string, err error) {
 	document, err := yamlconf.Parse(name, []byte(text))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	root, err := document.Root()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := document.CheckMapping(root); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for key, value := range root.Pairs() {
 		if key.Text() != "dependencies" {
 			continue
 		}
 		for _, item := range value.Items() {
-			if spec, ok := parseCondaSpec(item.Text()); ok { // the pip section has no text
+			if spec, ok := parseCondaSpec(item.Text()); ok {
 				specs = append(specs, spec)
+			}
+			for _, section := range item.Pairs() {
+				for _, line := range section.Items() {
+					pip = append(pip, line.Text())
+				}
 			}
 		}
 	}
-	return specs, nil
+	return specs, pip, nil
 }
 
 // parseCondaSpec returns false if text does not start with a package name.
@@ -76,7 +82,7 @@ func parseCondaSpec(text string) (condaSpec, bool) {
 
 // condaFileVersion returns the minor Python version that an environment.yml requests, or "".
 func condaFileVersion(dir, name string) string {
-	specs, _ := readCondaFile(name, localText(dir, name)) // rc init reports an invalid file
+	specs, _, _ := readCondaFile(name, localText(dir, name)) // rc init reports an invalid file
 	for _, spec := range specs {
 		if spec.name == "python" {
 			return firstGroup(`^==(3\.\d+)`, spec.specifiers)
@@ -109,7 +115,7 @@ func (py *pythonProject) checkCondaFile(name string, hasPipFiles bool) error {
 	if err != nil {
 		return err
 	}
-	specs, err := readCondaFile(name, text)
+	specs, _, err := readCondaFile(name, text)
 	if err != nil {
 		return fmt.Errorf("it is invalid: %w", err)
 	}

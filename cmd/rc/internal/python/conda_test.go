@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"rcd/internal/packagelist"
 )
 
 // activateConda replaces the virtual environment with an active conda environment.
@@ -15,7 +17,7 @@ func (l *laptop) activateConda() {
 }
 
 func TestReadCondaFileUnderstandsEachFormOfDependency(t *testing.T) {
-	specs, err := readCondaFile("environment.yml", `dependencies:
+	specs, pip, err := readCondaFile("environment.yml", `dependencies:
   - python=3.9  # comment
   - conda-forge::NumPy 1.26.*
   - "scipy >=1.10,<2"
@@ -24,8 +26,8 @@ func TestReadCondaFileUnderstandsEachFormOfDependency(t *testing.T) {
   - tqdm
   - pip: [six==1.0]
 `)
-	const want = "[{python ==3.9.* false} {numpy ==1.26.* false} {scipy >=1.10,<2 false} {ruamel.yaml ==0.18.6 false} {libcxx ==14.0.6.* true} {tqdm  false}]"
-	if got := fmt.Sprint(specs); got != want || err != nil {
+	const want = "[{python ==3.9.* false} {numpy ==1.26.* false} {scipy >=1.10,<2 false} {ruamel.yaml ==0.18.6 false} {libcxx ==14.0.6.* true} {tqdm  false}] [six==1.0]"
+	if got := fmt.Sprint(specs, pip); got != want || err != nil {
 		t.Errorf("got %s, %v\nwant %s", got, err, want)
 	}
 }
@@ -62,5 +64,50 @@ func TestInitUsesTheCondaFileOrSaysWhyNot(t *testing.T) {
 		if used != (c.whyNot == "") || used != (reason == "") || !strings.Contains(reason, c.whyNot) || (used && !p.LocalPackages) {
 			t.Errorf("%+v: got %+v", c, p)
 		}
+	}
+}
+
+// installWithConda is like install. condaName is conda's name for the package.
+func (l *laptop) installWithConda(condaName, release string, requires ...string) {
+	info := l.install(release, requires...)
+	_, version, _ := strings.Cut(release, " ")
+	l.write("../forge/envs/lab/conda-meta/"+condaName+"-"+version+"-0.json", `{"files": ["`+info+`METADATA"]}`)
+}
+
+func TestACondaSetupGetsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
+	for dependencies, want := range map[string]string{
+		"[pytorch, python>=3.8]":           "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda python==3.9",
+		"[pytorch=2.5, python=3.9.1]":      "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda python==3.9",
+		"[pytorch=2.4]":                    "keep arrow==1; conda python==3.9",
+		"[python=3.12, {pip: [arrow==2]}]": "conda pytorch==2.5; conda typing_extensions==4",
+	} {
+		l := newLaptop(t)
+		l.activateConda()
+		l.installWithConda("pytorch", "torch 2.5", "typing-extensions")
+		l.installWithConda("typing_extensions", "typing-extensions 4")
+		l.install("arrow 1")
+		l.write("environment.yml", "dependencies: "+dependencies)
+		l.Setup = "rm -r \"$RC_ENV\"\n$(command -v micromamba || echo conda) env create -y -p \"$RC_ENV\" -f environment.yml"
+		plan := PlanPackages(l.Submission)
+		if got := linesOf(plan, packagelist.Kept, packagelist.Conda); got != want {
+			t.Errorf("%s:\ngot  %s\nwant %s", dependencies, got, want)
+		}
+		if _, err := packagelist.Parse(plan.List.Format()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestThePlanNamesTheCondaPackagesThatTheJobLacks(t *testing.T) {
+	l := newLaptop(t)
+	l.activateConda()
+	l.write("requirements.txt", "numpy")
+	l.installWithConda("pytorch", "torch 2.5", "sympy")
+	for _, name := range []string{"numpy", "sympy", "six", "pip", "setuptools"} {
+		l.installWithConda(name, name+" 1")
+	}
+	l.install("arrow 1", "six")
+	if got := fmt.Sprint(PlanPackages(l.Submission).CondaOnly); got != "[torch]" {
+		t.Errorf("got %s, want only torch", got)
 	}
 }

@@ -45,6 +45,7 @@ var (
 type setupContents struct {
 	named   []venv.Requirement
 	pins    []setupPin
+	conda   []condaSpec
 	paths   map[string]pathInstall // by resolved directory
 	members map[string]bool        // the names that uv takes from its workspace
 	manager string                 // a tool that controls the whole environment, such as "uv sync"
@@ -201,7 +202,11 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 		c.manager = "conda"
 		for _, word := range words {
 			c.mention(word)
+			if spec, ok := parseCondaSpec(word); ok {
+				c.conda = append(c.conda, spec)
+			}
 			if ext := path.Ext(word); ext == ".yml" || ext == ".yaml" {
+				c.readCondaPins(c.locate(dir, word))
 				c.readLoosely(c.locate(dir, word))
 			}
 		}
