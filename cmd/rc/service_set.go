@@ -26,7 +26,7 @@ type serviceSetCmd struct {
 	MirrorHome bool   `negatable:"" help:"Like --mirror, but also use your local home path on the host, so that ../data and ~/data work."`
 	Setup      string `placeholder:"COMMANDS" help:"Build the service's environment with these commands, cached on each host."`
 
-	LocalPackages bool `negatable:"" help:"Install the packages of the project's local virtual environment before --setup."`
+	LocalPackages bool `negatable:"" help:"Install the packages of your local Python environment before --setup."`
 	projectFlags
 	changesFlag
 	Cwd     string   `placeholder:"DIR" help:"Working directory on the host. With --sync, relative paths start in the synced project."`

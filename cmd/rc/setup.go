@@ -15,7 +15,7 @@ type setupFlags struct {
 	Setup   string `placeholder:"COMMANDS" help:"Build the job's environment with these commands, cached on each host."`
 	Rebuild bool   `help:"Rebuild the --setup environment even if it is cached on the host."`
 
-	LocalPackages bool `negatable:"" help:"Install the packages of the project's local virtual environment before --setup."`
+	LocalPackages bool `negatable:"" help:"Install the packages of your local Python environment before --setup."`
 }
 
 // checkSetup refuses a set-up that the submit would refuse, so that no upload precedes the error, and

@@ -31,7 +31,7 @@ func sbatchSubset() subset {
 	add(0, "sync", "DIR", "upload DIR and run the script in the uploaded copy (rc only)")
 	add(0, "ignore-changes", "", "submit even if the job would read outdated files; rc remembers these changes (rc only)")
 	add(0, "setup", "COMMANDS", "build the script's environment with these commands; requires `--sync` (rc only)")
-	add(0, "local-packages", "", "install the packages of the local virtual environment before `--setup`; requires `--sync` (rc only)")
+	add(0, "local-packages", "", "install the packages of the local Python environment before `--setup`; requires `--sync` (rc only)")
 	add(0, "rebuild", "", "rebuild the `--setup` environment even if it is cached (rc only)")
 	add(0, "results", "PATH", "store this path from the job directory in the cluster when the job finishes; repeatable (rc only)")
 	add(0, "no-results", "", "never store the job's result files in the cluster (rc only)")
