@@ -76,15 +76,16 @@ func (l *laptop) installWithConda(condaName, release string, requires ...string)
 
 func TestACondaSetupGetsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
 	for dependencies, want := range map[string]string{
-		"[pytorch, python>=3.8]":           "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda python==3.9",
-		"[pytorch=2.5, python=3.9.1]":      "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda python==3.9",
-		"[pytorch=2.4]":                    "keep arrow==1; conda python==3.9",
-		"[python=3.12, {pip: [arrow==2]}]": "conda pytorch==2.5; conda typing_extensions==4",
+		"[pytorch, python>=3.8]":           "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda setuptools==69; conda python==3.9",
+		"[pytorch=2.5, python=3.9.1]":      "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda setuptools==69; conda python==3.9",
+		"[pytorch=2.4]":                    "keep arrow==1; conda setuptools==69; conda python==3.9",
+		"[python=3.12, {pip: [arrow==2]}]": "conda pytorch==2.5; conda typing_extensions==4; conda setuptools==69",
 	} {
 		l := newLaptop(t)
 		l.activateConda()
 		l.installWithConda("pytorch", "torch 2.5", "typing-extensions")
 		l.installWithConda("typing_extensions", "typing-extensions 4")
+		l.installWithConda("setuptools", "setuptools 69")
 		l.install("arrow 1")
 		l.write("environment.yml", "dependencies: "+dependencies)
 		l.Setup = "rm -r \"$RC_ENV\"\n$(command -v micromamba || echo conda) env create -y -p \"$RC_ENV\" -f environment.yml"

@@ -54,6 +54,10 @@ func (g *packageGraph) condaVersions(compared packagelist.List) (list packagelis
 			list = append(list, pin)
 		}
 	}
+	// Conda adds setuptools to most environments, and programs import its pkg_resources.
+	if p := g.byName["setuptools"]; p != nil && p.CondaName == p.Name && !isReplaced(p.Name, p.CondaVersion) {
+		list = append(list, packagelist.Package{Role: packagelist.Conda, Name: p.Name, Version: p.CondaVersion})
+	}
 	python := venv.PythonVersion(g.environment)
 	excludesPython := func(spec condaSpec) bool { return spec.name == "python" && !allowsMinor(spec.specifiers, python) }
 	if !slices.ContainsFunc(g.setup.conda, excludesPython) {
