@@ -35,7 +35,7 @@ func TestOnlyProcSignalsByPid(t *testing.T) {
 func TestOnlyPackageSubmitSubmitsJobs(t *testing.T) {
 	seen := 0
 	eachCall(t, filepath.Join("cmd", "rc"), func(path, pkg, name string, _ *ast.CallExpr) string {
-		if pkg != "job" || name != "Submit" {
+		if pkg != "job" || name != "Submit" && name != "RunInside" {
 			return ""
 		}
 		if seen++; filepath.Base(filepath.Dir(path)) == "submit" {

@@ -15,9 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// RunInside runs a job inside a hold or another job. name is its ID or its device. run submits
-// and follows the job.
-func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, run func(client.SubmitOptions) error) error {
+// RunInside implements submit.Tracker.RunInside. Like Submit, it is not a method.
+func RunInside(r *Tracker, ledger Ledger, name string, noWait bool, o client.SubmitOptions, run func(client.SubmitOptions) error) error {
+	r.ledger = ledger
 	unresolved := o
 	unresolved.Hold = name
 	if err := cmp.Or(r.checkResultsCwd(o), unresolved.Validate()); err != nil { // before the wait for the hold
@@ -30,7 +30,7 @@ func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, ru
 	r.Enter(hold, &o)
 	r.warnOfOwnDirectory(&hold.Job, o)
 	if r.Files != "" && hold.Job.State == model.JobQueued.String() && !noWait { // an edit during the wait must not change the job
-		if err := r.prepareFiles(o); err != nil {
+		if err := r.uploadEarly(o); err != nil {
 			return err
 		}
 	}
@@ -47,6 +47,20 @@ func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, ru
 			return err
 		}
 	}
+}
+
+// uploadEarly uploads the project before the wait for a hold. It also checks the volumes, so that
+// one refusal lists all changes, and comes before the wait.
+func (r *Tracker) uploadEarly(o client.SubmitOptions) error {
+	located := o
+	var err error
+	if located.Volumes, err = r.locateVolumes(r.ctx); err != nil {
+		return err
+	}
+	if err := r.findVolumeChanges(located); err != nil {
+		return err
+	}
+	return r.prepareFiles(o)
 }
 
 // warnOfOwnDirectory names rc exec if a command will not see the files of the job in which it runs. The file of a

@@ -41,7 +41,7 @@ func (r *Tracker) syncedUpload(tree *worktree.Tree) *upload {
 		at, found := changed[name]
 		return found && j.Dir == tree.Dir && at < j.Sent.UnixNano()
 	}
-	return &upload{dir: tree.Dir, generated: r.FetchedFiles(tree), sentTo: sentTo}
+	return &upload{dir: tree.Dir, generated: r.ledger.FetchedFiles(tree), sentTo: sentTo}
 }
 
 // inputs returns the generated files that a job may depend on, sorted.
