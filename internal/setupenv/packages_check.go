@@ -95,6 +95,9 @@ func (w *builder) checkInstalled(installed map[string]distribution, constraints 
 	for _, p := range own {
 		has, present := installed[p.Name]
 		switch {
+		case has.isOtherCommit(p) && !has.pinned:
+			published = append(published, fmt.Sprintf("%s%s, but commit %.12s instead of %.12s\n"+
+				"rc:   Name the commit that you want in setup, or reinstall the package locally.", packagelist.NotOwnCopy, p.Name, has.commit, p.Commit))
 		case !present || has.origin == direct || packagelist.IsPrivateBuild(has.version):
 		case has.origin == unrecorded && !constraints.Has(p.Name): // rc found no request by name
 		default:

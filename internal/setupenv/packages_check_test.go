@@ -22,6 +22,7 @@ func record(entry, name, version string, files ...string) string {
 
 func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 	const notOwn, notKept = packagelist.NotOwnCopy + "six, but ", "cannot have your local numpy=="
+	const onBranch = `{"vcs_info": {"commit_id": "b2", "requested_revision": "main"}}`
 	unbuildable := withList(forkOfSix).with("lib/six/setup.py", "torch")
 	for name, c := range map[string]struct {
 		setup, image string
@@ -36,6 +37,7 @@ func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 		"stranger's package":   {"pip install six", "", withList("keep six==0.3\nown six==0.3\n"), notOwn + "requests that name"},
 		"old pip":              {record("six.egg-info", "six", "1", "installed-files.txt", ""), "", withList("keep six==1\nown six==1\n"), notOwn},
 		"conda's copy":         {record("six.dist-info", "six", "1", "direct_url.json", "{}", "INSTALLER", "conda"), "", withList("own six==1\n"), notOwn},
+		"other commit":         {record("six.dist-info", "six", "1", "direct_url.json", onBranch), "", withList("own six==1 a1\n"), notOwn + "commit b2 instead of a1"},
 		"missing version":      {"pip install numpy", "", withList("install numpy==3\nkeep numpy==3\n"), notKept + "3,"},
 		"ignored constraint":   {"PIP_CONSTRAINT= pip install numpy", "", withList("keep numpy==1\n"), notKept + "1 (it got 2)"},
 		"failing setup":        {`[ ! -e "$RC_ENV/has/numpy" ] || ls absent`, "", withList("install numpy==1\n"), "absent"},
@@ -54,7 +56,7 @@ func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 }
 
 func TestASetupMayInstallOwnCopiesAndLocalVersions(t *testing.T) {
-	const atCommit = `{"vcs_info": {"commit_id": "b2"}}`
+	const pinnedCommit = `{"vcs_info": {"commit_id": "b2", "requested_revision": "b2"}}`
 	for name, c := range map[string]struct{ setup, list, stdout, notice string }{
 		"pip":           {"pip install numpy dateutil", "keep numpy==1\nkeep six==1\n", "dateutil=1 numpy=1 six=1 ", "built"},
 		"uv":            {"uv pip install numpy", "keep numpy==1\nkeep six==1\n", "numpy=1 ", "built"},
@@ -64,7 +66,7 @@ func TestASetupMayInstallOwnCopiesAndLocalVersions(t *testing.T) {
 		"accepted":      {"pip install six\n# published: six", "keep six==0.3\nown six==0.3\n", "six=2 ", "built"},
 		"private build": {record("six.dist-info", "six", "1+lab1"), "keep six==1+lab1\nown six==1+lab1\n", "", "built"},
 		"old pip":       {record("six.egg-info", "six", "1", "installed-files.txt", ""), "own six==1\n", "", "built"},
-		"other commit":  {record("six.dist-info", "six", "1", "direct_url.json", atCommit), "own six==1 a1\n", "", "commit b2 of six, but yours is a1"},
+		"pinned commit": {record("six.dist-info", "six", "1", "direct_url.json", pinnedCommit), "own six==1 a1\n", "", "commit b2 of six, but yours is a1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newPythonHost(t)
