@@ -27,46 +27,56 @@ func (c Finder) missingSourceHint(ctx context.Context, j *wire.Job) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	results := map[string][]string{}
+	lists := map[string]*files.List{}
 	for _, source := range j.FromPaths {
 		id, wanted, narrowed := strings.Cut(source, ":")
 		if !narrowed {
 			continue
 		}
-		names, listed := results[id]
-		if !listed {
-			if names, listed = c.resultNames(ctx, id); !listed {
-				continue
-			}
-			results[id] = names
+		if _, known := lists[id]; !known {
+			lists[id] = c.listSource(ctx, id)
 		}
-		if slices.ContainsFunc(names, func(name string) bool { return files.Covers([]string{wanted}, name) }) {
-			continue
+		if hint := absentFrom(lists[id], wanted); hint != "" {
+			return hint
 		}
-		hint := fmt.Sprintf("%q is not among the results of %s", wanted, id)
-		if name := nearestPath(wanted, names); name != "" {
-			hint += fmt.Sprintf("; the nearest path is %q", name)
-		}
-		return hint
 	}
 	return ""
 }
 
-// resultNames returns the files that --from brings from a job or from the members of an array.
-// complete is false if there may be others.
-func (c Finder) resultNames(ctx context.Context, id string) (names []string, complete bool) {
+// listSource returns the files that --from brings from a job or from the members of an array, or
+// nil after an error.
+func (c Finder) listSource(ctx context.Context, id string) *files.List {
 	source, err := c.JobOrMember(ctx, id)
 	if err != nil {
-		return nil, false
+		return nil
 	}
 	list, err := files.Of(ctx, c.Client, c.Cluster, id, files.Query{Path: ".", Only: source.Results})
-	if err != nil || list.Incomplete {
-		return nil, false
+	if err != nil {
+		return nil
 	}
+	return list
+}
+
+// absentFrom returns a hint if a list, which may be nil, has no file at or below wanted.
+func absentFrom(list *files.List, wanted string) string {
+	if list == nil {
+		return ""
+	}
+	var names []string
 	for _, f := range list.Files {
+		if files.Covers([]string{wanted}, f.Path) {
+			return ""
+		}
 		names = append(names, f.Path)
 	}
-	return names, true
+	hint := fmt.Sprintf("%q is not among the results of %s", wanted, list.ID)
+	if list.Incomplete {
+		hint += " that rc could list"
+	}
+	if name := nearestPath(wanted, names); name != "" {
+		hint += fmt.Sprintf("; the nearest path is %q", name)
+	}
+	return hint
 }
 
 // nearestPath suggests one of the named files, or one of their directories, for missing. It prefers
