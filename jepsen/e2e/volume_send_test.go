@@ -25,8 +25,9 @@ func TestOnePastedCommandEndsEachSizeLimit(t *testing.T) {
 	u.must("cd sub; " + u.says(1, count, sendWay("data")))
 	u.wants(count, "3145728 ../data/big")
 
-	// A project above the limit is copied directly, and still gets its volumes.
-	u.must("mkdir -p set/raw; touch set/a.yaml; git add set; head -c 3M /dev/zero >set/raw/big")
+	// A project above the limit is copied directly, and still gets its volumes. It must have no
+	// generated files, such as the table of the sweep.
+	u.must("rm -r a-*; mkdir -p set/raw; touch set/a.yaml; git add set; head -c 3M /dev/zero >set/raw/big")
 	u.must(u.says(0, "rc run grep 3 out/step", sendWay("data")))
 	u.must("rc run --each n=1 ls set/raw/big set/a.yaml")
 	u.says(2, "rc run --without volume --volume set=/tmp true", `would hide "set/a.yaml"`)
