@@ -6,7 +6,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
+	"rcd/client"
 	"rcd/cmd/rc/internal/files"
 	"rcd/internal/nearest"
 	"rcd/model"
@@ -16,8 +18,12 @@ import (
 // This file finds the path of --from that kept a job from starting. The job's message cannot name
 // the path, because all users can read it.
 
-// nearestNames limits the paths that are compared with a missing one.
-const nearestNames = 20_000
+const (
+	// nearestNames limits the paths that are compared with a missing one.
+	nearestNames = 20_000
+	// listTimeout limits the listing of all sources. Hosts start a process for each array member.
+	listTimeout = 15 * time.Second
+)
 
 // missingSourceHint returns a hint about the first path of --from that matches no results, or "".
 // Only the job's owner receives these paths, and can list the results.
@@ -25,7 +31,7 @@ func (c Finder) missingSourceHint(ctx context.Context, j *wire.Job) string {
 	if j.Code != model.EndStartFailed.String() {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	lists := map[string]*files.List{}
 	for _, source := range j.FromPaths {
@@ -50,7 +56,13 @@ func (c Finder) listSource(ctx context.Context, id string) *files.List {
 	if err != nil {
 		return nil
 	}
-	list, err := files.Of(ctx, c.Client, c.Cluster, id, files.Query{Path: ".", Only: source.Results})
+	// With a token that has no name, listing files on a host requires the submitter's name.
+	owner, err := c.Config.NewClient(client.Options{Submitter: c.Config.Submitter})
+	if err != nil {
+		return nil
+	}
+	defer owner.Close()
+	list, err := files.Of(ctx, owner, c.Cluster, id, files.Query{Path: ".", Only: source.Results})
 	if err != nil {
 		return nil
 	}
