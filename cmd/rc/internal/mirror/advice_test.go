@@ -67,8 +67,8 @@ func TestADatasetThatIsIgnoredFileByFileIsSentWhole(t *testing.T) {
 
 func TestPythonsByproductsAreNotOfferedForUpload(t *testing.T) {
 	p := newSandbox(t)
-	p.sh("put src/a.py; put src/net.egg-info/PKG-INFO; put .pytest_cache/v/a")
-	p.sh(`printf "*.egg-info\n.pytest_cache\n" > .gitignore`)
+	p.sh("put src/a.py; put src/net.egg-info/PKG-INFO; put .pytest_cache/v/a; put src/__pycache__/a.pyc")
+	p.sh(`printf "*.pyc\n*.egg-info\n.pytest_cache\n" > .gitignore`)
 	if left := LeftBehind(p.list()); len(left) > 0 {
 		t.Errorf("got %+v, want nothing", left)
 	}

@@ -31,7 +31,7 @@ type Left struct {
 // that built them.
 func LeftBehind(tree *worktree.Tree) (all []Left) {
 	for _, name := range tree.Left {
-		isByproduct := path.Base(name) == "__pycache__" || path.Base(name) == ".pytest_cache" || path.Ext(name) == ".egg-info"
+		isByproduct := strings.Contains("/"+name+"/", "/__pycache__/") || path.Base(name) == ".pytest_cache" || path.Ext(name) == ".egg-info"
 		if isByproduct || worktree.EnvironmentOf(tree.Dir, name) != "" || onlyVolumes(tree, name) {
 			continue
 		}
