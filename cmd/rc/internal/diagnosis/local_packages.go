@@ -105,7 +105,11 @@ func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) s
 	if len(names) > 1 {
 		problem += fmt.Sprintf(", and lacks %d local packages", len(names))
 	}
-	advice := a.withSteps(problem, a.declare(strings.Join(names, " ")))
+	step := a.declare(strings.Join(names, " "))
+	if strings.Contains(a.commands, "environment.y") { // pip installed these, and conda may lack them
+		step = a.addToSetup(strings.Join(names, " "))
+	}
+	advice := a.withSteps(problem, step)
 	if a.plan().OtherIndex {
 		advice += textfmt.Steps(python.PrivateIndexAdvice)
 	}

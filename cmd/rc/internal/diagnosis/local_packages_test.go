@@ -174,3 +174,12 @@ func TestAnOldLocalPyTorchIsBlamedForANewGPU(t *testing.T) {
 		}
 	}
 }
+
+func TestAPackageFromPipIsNotRequestedFromConda(t *testing.T) {
+	m, f := withEnvironment(), failed("python t.py", noModule+"'ruamel'")
+	m.plan.CompareOnly = "setup uses conda"
+	f.Job.Setup = "rm -r \"$RC_ENV\"\nconda env create -p \"$RC_ENV\" -f environment.yml"
+	if got := m.diagnose(f).Advice; !strings.HasSuffix(got, ": pip install ruamel-yaml tqdm") {
+		t.Errorf("got %q", got)
+	}
+}
