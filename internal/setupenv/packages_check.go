@@ -107,13 +107,19 @@ func (w *builder) checkInstalled(installed map[string]distribution, constraints 
 	if published != nil {
 		return &failure{exitWrongPackage, strings.Join(published, "\nrc: ")}
 	}
-	var different []string
+	var different, wanted []string
 	for _, p := range w.local.unmet(installed) {
 		has, present := installed[p.Name]
-		isSeeded := p.Name == "packaging" // a new environment can have it for wheel, before any constraint applies
+		// A new virtual environment can have these before any constraint applies.
+		isSeeded := (p.Name == "packaging" || p.Name == "setuptools") && !w.replacesEnvironment()
 		if present && constraints.Has(p.Name) && !own.Has(p.Name) && !isSeeded {
 			different = append(different, fmt.Sprintf("%s (it got %s)", p.Pin(), has.version))
+			wanted = append(wanted, p.Pin())
 		}
+	}
+	if different != nil && w.replacesEnvironment() { // locally, pip has replaced conda's packages
+		return &failure{exitWrongPackage, packagelist.NotLocalVersion + someOf(different) + ", because conda ignores pip's versions\n" +
+			"rc:   Add this line at the end of setup:\nrc:   pip install " + strings.Join(wanted, " ")}
 	}
 	if different != nil {
 		return &failure{exitWrongPackage, versionMessage(different)}

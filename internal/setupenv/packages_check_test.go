@@ -40,6 +40,7 @@ func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 		"other commit":         {record("six.dist-info", "six", "1", "direct_url.json", onBranch), "", withList("own six==1 a1\n"), notOwn + "commit b2 instead of a1"},
 		"missing version":      {"pip install numpy", "", withList("install numpy==3\nkeep numpy==3\n"), notKept + "3,"},
 		"ignored constraint":   {"PIP_CONSTRAINT= pip install numpy", "", withList("keep numpy==1\n"), notKept + "1 (it got 2)"},
+		"conda's version":      {`: rm -r "$RC_ENV"; ` + record("setuptools.dist-info", "setuptools", "84"), "", withList("keep setuptools==79\n"), "pip install setuptools==79\n"},
 		"failing setup":        {`[ ! -e "$RC_ENV/has/numpy" ] || ls absent`, "", withList("install numpy==1\n"), "absent"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -64,6 +65,7 @@ func TestASetupMayInstallOwnCopiesAndLocalVersions(t *testing.T) {
 		"conda's":       {"true", "install dateutil==1\nkeep numpy==1\nkeep six==1\n", "dateutil=1 six=1 ", "built"},
 		"declared fork": {"pip install --editable lib/six; pip install six", "keep six==1\nown six==1\n", "six=fork ", "built"},
 		"accepted":      {"pip install six\n# published: six", "keep six==0.3\nown six==0.3\n", "six=2 ", "built"},
+		"seeded":        {record("setuptools.dist-info", "setuptools", "66"), "keep setuptools==79\n", "", "built"},
 		"private build": {record("six.dist-info", "six", "1+lab1"), "keep six==1+lab1\nown six==1+lab1\n", "", "built"},
 		"old pip":       {record("six.egg-info", "six", "1", "installed-files.txt", ""), "own six==1\n", "", "built"},
 		"pinned commit": {record("six.dist-info", "six", "1", "direct_url.json", pinnedCommit), "own six==1 a1\n", "", "commit b2 of six, but yours is a1"},
