@@ -3,6 +3,7 @@ package python
 import (
 	"errors"
 	"fmt"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/venv"
+	"rcd/internal/textfmt"
 	"rcd/internal/yamlconf"
 )
 
@@ -133,6 +135,20 @@ func (py *pythonProject) useCondaFile(p *proposal, name string) {
 	p.notes = append(p.notes, "Requires micromamba or conda in PATH on the host or in the image.")
 	p.commands = []string{`rm -r "$RC_ENV"`, `$(command -v micromamba || echo conda) env create -y -p "$RC_ENV" -f ` + name}
 	py.useLocalPackages(p)
+	var editables []string // rc installs nothing in a conda environment
+	for _, dir := range py.editablesInRepository() {
+		relative, inside := localpath.Below(py.dir, dir)
+		if inside && !py.has(path.Join(relative, pyprojectFile)) && !py.has(path.Join(relative, setupFile)) {
+			continue // it is ignored, so the job could not install it
+		}
+		if !strings.HasPrefix(relative, ".") {
+			relative = "./" + relative
+		}
+		editables = append(editables, textfmt.ShellWord(relative))
+	}
+	if editables != nil {
+		p.commands = append(p.commands, "pip install"+eachAfter(" -e ", editables))
+	}
 }
 
 // noteUnusedCondaFile says why the setup does not use a file. why is nil if a lock file takes precedence.

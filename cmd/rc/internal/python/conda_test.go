@@ -67,6 +67,24 @@ func TestInitUsesTheCondaFileOrSaysWhyNot(t *testing.T) {
 	}
 }
 
+func TestInitInstallsEditablePackagesAfterTheCondaFile(t *testing.T) {
+	l := newLaptop(t)
+	l.activateConda()
+	l.write(".git/HEAD", "")
+	l.write("environment.yml", "dependencies: [numpy]")
+	l.installEditable("app 1", ".")
+	l.installEditable("lib 1", "my lib")
+	l.installEditable("ignored 1", "ignored")
+	l.installEditable("outside 1", "../outside")
+	p, err := Propose(l.Dir, []string{"environment.yml", "setup.py", "my lib/setup.py"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p.Commands[len(p.Commands)-1] != "pip install -e . -e './my lib'" || strings.Contains(fmt.Sprint(p.Notes), "not used") {
+		t.Errorf("got %+v", p)
+	}
+}
+
 // installWithConda is like install. condaName is conda's name for the package.
 func (l *laptop) installWithConda(condaName, release string, requires ...string) {
 	info := l.install(release, requires...)
@@ -78,8 +96,9 @@ func TestACondaSetupGetsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
 	for dependencies, want := range map[string]string{
 		"[pytorch, python>=3.8]":           "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda setuptools==69; conda python==3.9",
 		"[pytorch=2.5, python=3.9.1]":      "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; conda setuptools==69; conda python==3.9",
+		"[numpy]":                          "keep arrow==1; conda pytorch==2.5; conda typing_extensions==4; keep typing-extensions==4; conda setuptools==69; conda python==3.9",
 		"[pytorch=2.4]":                    "keep arrow==1; conda setuptools==69; conda python==3.9",
-		"[python=3.12, {pip: [arrow==2]}]": "conda pytorch==2.5; conda typing_extensions==4; conda setuptools==69",
+		"[python=3.12, {pip: [arrow==2]}]": "conda pytorch==2.5; conda typing_extensions==4; keep typing-extensions==4; conda setuptools==69",
 	} {
 		l := newLaptop(t)
 		l.activateConda()

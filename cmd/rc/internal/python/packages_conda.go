@@ -35,13 +35,16 @@ func (g *packageGraph) condaVersions(compared packagelist.List) (list packagelis
 	isReplaced := func(name, version string) bool {
 		return slices.ContainsFunc(g.setup.conda, func(spec condaSpec) bool { return spec.name == name && !spec.allows(version) })
 	}
-	var replaced []venv.Requirement
+	var replaced, named []venv.Requirement
 	for _, p := range g.packages {
+		if slices.ContainsFunc(g.setup.conda, func(spec condaSpec) bool { return spec.name == p.CondaName }) {
+			named = append(named, venv.Requirement{Name: p.Name})
+		}
 		if isReplaced(p.Name, p.Version) || isReplaced(p.CondaName, p.CondaVersion) {
 			replaced = append(replaced, venv.Requirement{Name: p.Name})
 		}
 	}
-	free, kept := g.closure(replaced), g.keptVersions()
+	free, fromConda, kept := g.closure(replaced), g.closure(named), g.keptVersions()
 	for _, line := range compared {
 		p := g.byName[line.Name]
 		pin := packagelist.Package{Role: packagelist.Conda, Name: p.CondaName, Version: p.CondaVersion}
@@ -52,6 +55,12 @@ func (g *packageGraph) condaVersions(compared packagelist.List) (list packagelis
 			list = append(list, line, packagelist.Package{Role: packagelist.Kept, Name: line.Name, Version: line.Version})
 		case !slices.Contains(list, pin): // a conda package can contain several of Python's
 			list = append(list, pin)
+			// If the setup does not ask conda for the package, pip may install it. Other packages get
+			// no constraint, because pip would replace a conda build that spells its version differently.
+			isSameOnIndex := packagelist.Normalize(p.CondaName) == p.Name && p.CondaVersion == p.Version
+			if _, isInstalled := fromConda[p.Name]; isSameOnIndex && !isInstalled {
+				list = append(list, packagelist.Package{Role: packagelist.Kept, Name: line.Name, Version: line.Version})
+			}
 		}
 	}
 	// Conda adds setuptools to most environments, and programs import its pkg_resources.

@@ -21,8 +21,7 @@ const DependenciesAdvice = "Install its dependencies in setup too, each from its
 // publicVersions returns a line with a role for each public package that has a portable version.
 func (g *packageGraph) publicVersions(role packagelist.Role) (list packagelist.List) {
 	for _, p := range g.packages {
-		comesWithPython := slices.Contains(installers, p.Name) || p.Name == "setuptools"
-		if version := portableVersion(p); version != "" && g.isPublic(p) && !comesWithPython {
+		if version := portableVersion(p); version != "" && g.isPublic(p) && !g.comesWithPython(p) {
 			list = append(list, packagelist.Package{Role: role, Name: p.Name, Version: version})
 		}
 	}
@@ -34,6 +33,8 @@ func (g *packageGraph) publicVersions(role packagelist.Role) (list packagelist.L
 func (g *packageGraph) keptVersions() packagelist.List {
 	var replaced []venv.Requirement
 	for _, pin := range g.setup.pins {
+		// With another index, any package may be private, and the newest version a stranger's.
+		pin.reinstall = pin.reinstall && g.source == ""
 		if p := g.byName[pin.Name]; p != nil && g.isPublic(p) && pin.replaces(p) {
 			replaced = append(replaced, pin.Requirement)
 		}

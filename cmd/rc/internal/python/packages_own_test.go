@@ -26,6 +26,7 @@ func TestSetupKeepsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
 		{text: "pandas>=2", want: "keep torch==2.5"},
 		{text: "pandas @ git+https://example.com/pandas", want: "keep torch==2.5"},
 		{setup: "pip install -qU pandas", want: "keep torch==2.5"},
+		{setup: "pip install -U pandas --extra-index-url https://example.com/simple", want: all},
 		{setup: "pip install ./pandas", file: "pandas/setup.py", want: "keep torch==2.5"},
 		{file: "pins.txt", text: "pandas==2", variable: "pins.txt", want: "keep torch==2.5"},
 		{setup: "uv sync"},
@@ -40,6 +41,21 @@ func TestSetupKeepsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
 		l.Setup, l.Enabled, l.Env = cmp.Or(c.setup, l.Setup), !c.off, map[string]string{"UV_CONSTRAINT": c.variable}
 		if got := linesOf(PlanPackages(l.Submission), packagelist.Kept, packagelist.Own); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestSetupKeepsASetuptoolsThatTheUserInstalled(t *testing.T) {
+	for name, prepare := range map[string]func(*laptop){
+		"conda":       (*laptop).activateConda,
+		"Python 3.12": func(l *laptop) { l.write(".venv/pyvenv.cfg", "version = 3.12.1\n") },
+	} {
+		l := newLaptop(t)
+		prepare(l)
+		l.install("setuptools 79")
+		l.write("requirements.txt", "-i https://example.com/simple")
+		if got := linesOf(PlanPackages(l.Submission), packagelist.Kept); got != "keep setuptools==79" {
+			t.Errorf("%s: got %q", name, got)
 		}
 	}
 }

@@ -206,7 +206,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		py.installWithoutLock(p, lists, text)
 		py.useLocalPackages(p)
 	}
-	if conda != "" && !strings.HasSuffix(strings.Join(p.commands, "\n"), conda) {
+	if conda != "" && !strings.Contains(strings.Join(p.commands, "\n"), " -f "+conda) {
 		p.noteUnusedCondaFile(conda, notConda)
 	}
 	py.installLibrary(p)
@@ -222,11 +222,17 @@ func (py *pythonProject) hasEnvironment() bool { return py.local.Environment != 
 // repository cause a warning at each submission instead.
 func (py *pythonProject) useLocalPackages(p *proposal) {
 	p.localPackages = py.hasEnvironment()
+	p.needs = append(p.needs, py.editablesInRepository()...)
+}
+
+// editablesInRepository returns the directories of the editable packages inside the repository.
+func (py *pythonProject) editablesInRepository() (dirs []string) {
 	for _, installed := range py.local.Installed {
 		if _, inRepository := localpath.Below(localpath.Repository(py.dir), installed.Dir); installed.Editable && inRepository {
-			p.needs = append(p.needs, installed.Dir)
+			dirs = append(dirs, installed.Dir)
 		}
 	}
+	return dirs
 }
 
 // hasRelease reports whether the local environment has a package from an index.
