@@ -23,6 +23,7 @@ func record(entry, name, version string, files ...string) string {
 func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 	const notOwn, notKept = packagelist.NotOwnCopy + "six, but ", "cannot have your local numpy=="
 	const onBranch = `{"vcs_info": {"commit_id": "b2", "requested_revision": "main"}}`
+	const listedByConda = `; cd "$RC_ENV"; mkdir conda-meta; echo site-packages/six.egg-info/PKG-INFO >conda-meta/six-1-0.json`
 	unbuildable := withList(forkOfSix).with("lib/six/setup.py", "torch")
 	for name, c := range map[string]struct {
 		setup, image string
@@ -41,6 +42,7 @@ func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 		"missing version":      {"pip install numpy", "", withList("install numpy==3\nkeep numpy==3\n"), notKept + "3,"},
 		"ignored constraint":   {"PIP_CONSTRAINT= pip install numpy", "", withList("keep numpy==1\n"), notKept + "1 (it got 2)"},
 		"conda's version":      {`: rm -r "$RC_ENV"; ` + record("setuptools.dist-info", "setuptools", "84"), "", withList("keep setuptools==79\n"), "pip install setuptools==79\n"},
+		"conda's egg-info":     {record("six.egg-info", "six", "1") + listedByConda, "", withList("own six==1\n"), notOwn},
 		"failing setup":        {`[ ! -e "$RC_ENV/has/numpy" ] || ls absent`, "", withList("install numpy==1\n"), "absent"},
 	} {
 		t.Run(name, func(t *testing.T) {
