@@ -200,6 +200,18 @@ func (r *volumeTrial) nextTraining(k *checkout) string {
 	}, " ")
 }
 
+// hasIgnored reports whether rc has refused a job for each difference between two versions of data/.
+func (k *checkout) hasIgnored(volume, local string) bool {
+	has := func(data, line string) bool { return slices.Contains(strings.Split(data, "\n"), line) }
+	for line := range strings.SplitSeq(volume+"\n"+local, "\n") {
+		agrees := func(data string) bool { return has(data, line) == has(local, line) }
+		if !agrees(volume) && !slices.ContainsFunc(k.ignored, agrees) {
+			return false
+		}
+	}
+	return true
+}
+
 // runJob runs a command with rc and in the twin, and compares what the two runs find. It returns
 // rc's messages.
 func (r *volumeTrial) runJob(k *checkout, format, command string) (stderr string) {
@@ -227,7 +239,7 @@ func (r *volumeTrial) runJob(k *checkout, format, command string) (stderr string
 	r.checkRefusedEdits(k, unseen, volume)
 	switch {
 	case gotData == wantData:
-	case !slices.Contains(k.ignored, wantData):
+	case !k.hasIgnored(gotData, wantData):
 		r.t.Fatalf("step %d: without a refusal, the job read:\n%swant:\n%s", r.step, gotData, wantData)
 	case !slices.Contains(k.synced, gotData):
 		r.t.Fatalf("step %d: the job read data that was never synced:\n%swant one of %q", r.step, gotData, k.synced)

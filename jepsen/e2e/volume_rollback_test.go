@@ -34,16 +34,22 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.wants("sh show", "good\ngood")
 	// The first choice keeps the host's version.
 	u.must(u.says(2, restore+"rc run true", `which you replaced\s+[^:]*: (.*)`) + " --yes")
-	u.wants("head -qn1 .rc/saved/*/final/[cm]*", "worse\nworse")
+	u.wants("head -qn1 .rc/saved/*/out/final/[cm]*", "worse\nworse")
 	u.wants("rc run sh -c 'sh show; ls out/final'", "good\ngood\nconfig.json\nmodel.pt")
 	u.must("mkdir out/one; echo 1 >out/one/last.ckpt; truncate -s 11M out/one/last.ckpt; rc volume sync out/one --yes")
 	u.must("mv out/one ../one; rc run --ignore-changes truncate -s 12M out/one/last.ckpt; rm -rf out/one; mv ../one out")
 	u.must(u.says(2, "rc run true", upload) + " --yes")
 
+	// The job's weights were never fetched.
+	u.must("rc wait $(rc run --detach sh -c 'mkdir out/new; echo bad >out/new/w.pt'); mkdir out/new; echo good >out/new/w.pt")
+	u.must(u.says(2, "rc run true", `"out/new/w.pt", which you replaced\s+[^:]*: (.*)`) + " --yes")
+	u.wants("rc run cat out/new/w.pt; cat .rc/saved/*/out/new/w.pt", "good\nbad")
+	u.wantsNoWarning("rc volume clear out/new --yes >/dev/null 2>&1; echo toy >out/new/w.pt; rc run true; rm -r out/new")
+
 	// A deleted run starts again, and the first choice keeps its weights.
 	u.must("rc run sh -c 'mkdir -p out/two/ck; echo 1 >out/two/a.log; truncate -s 11M out/two/ck/last.ckpt'; rm -r out/two")
 	u.must(u.says(2, "rc run true", `weights in "out/two", which you deleted\s+[^:]*: (.*)`) + " --yes")
-	u.must("rc run test ! -e out/two; test -s .rc/saved/*/two/ck/last.ckpt")
+	u.must("rc run test ! -e out/two; test -s .rc/saved/*/out/two/ck/last.ckpt")
 
 	// Weights that exist only on the host are never deleted.
 	u.must("rc run touch out/final/optimizer.pt; rm -f out/final/optimizer.pt; echo edited >out/final/config.json")

@@ -12,10 +12,12 @@ import (
 	"rcd/filecopy"
 )
 
+func listNothing([]string) ([]filecopy.OfferedFile, error) { return nil, nil }
+
 // changes returns the local changes for which a submission would be refused.
 func (v *outputVolume) changes() localchanges.Outputs {
 	v.t.Helper()
-	found := CheckOutputs(v.t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir)
+	found := CheckOutputs(v.t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, listNothing)
 	must(v.t, found.Err)
 	return found
 }
@@ -158,5 +160,54 @@ func TestARunThatWasOnlyUploadedCountsAsDeleted(t *testing.T) {
 	v.edit("rm -r added synced")
 	if got, want := pathsOf(v.changes().Deleted), "added synced"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestTheHostIsAskedOnceAboutUnknownWeights(t *testing.T) {
+	v := newOutputVolume(t)
+	v.write("out/notes", "mine")
+	for _, step := range []struct {
+		script, asked, replaced string
+		isDown                  bool
+	}{
+		{script: "true"},
+		{script: "mkdir debug; echo toy >debug/model.pt", asked: "debug/model.pt"},
+		{script: "true"},
+		{script: "echo next >debug/model.pt", asked: "debug/model.pt"},
+		{script: "mkdir final; echo good >final/model.pt", asked: "final/model.pt", isDown: true},
+		{script: "true", asked: "final/model.pt", replaced: "final/model.pt"},
+		{script: "true", replaced: "final/model.pt"},
+	} {
+		v.edit(step.script)
+		asked := ""
+		found := CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, func(names []string) ([]filecopy.OfferedFile, error) {
+			if asked = strings.Join(names, " "); step.isDown {
+				return nil, os.ErrDeadlineExceeded
+			}
+			return []filecopy.OfferedFile{{Path: "final/model.pt", Size: 3}}, nil
+		})
+		if asked != step.asked || pathsOf(found.Replaced) != step.replaced || found.Err != nil || (found.Warning != "") != step.isDown {
+			t.Errorf("%+v: asked for %q, and got %+v", step, asked, found)
+		}
+	}
+}
+
+func TestARunThatVersion010FetchedCountsAsDeleted(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/log", "out/run/a.log")
+	v.set("large", "out/run/model.pt", "out/remote/model.pt")
+	v.fetch()
+	c := openOutputDir(filepath.Join(v.dir, "out"), v.volume.Dir)
+	for name, size := range c.ledger.listedWeights(c.dir) {
+		c.ledger.put(weightsKey(c.dir, name), record{Size: size})
+	}
+	c.ledger.save()
+	v.edit("rm -r run")
+	if got := pathsOf(v.changes().Deleted); got != "run" {
+		t.Errorf("got %q, want run", got)
+	}
+	must(t, KeepLocalCopies(v.volume.Dir, "run"))
+	if got := pathsOf(v.changes().Deleted); got != "" {
+		t.Errorf("after rc volume clear: got %q, want nothing", got)
 	}
 }

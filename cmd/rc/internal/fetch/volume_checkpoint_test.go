@@ -493,7 +493,7 @@ func TestUndoingAReplacementFollowsNoLink(t *testing.T) {
 	v.crashAt("out/m/config.json")
 	must(t, os.Rename(filepath.Join(v.dir, "out/m"), filepath.Join(v.dir, "out/mine")))
 	must(t, os.Symlink("mine", filepath.Join(v.dir, "out/m")))
-	if found := CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir); found.Err == nil {
+	if found := CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, listNothing); found.Err == nil {
 		t.Error("got no error, although the checkpoint was not restored")
 	}
 	if got := v.read("out/mine", "config.json"); got != "2" {

@@ -71,7 +71,7 @@ func (t *volumeTransfer) rememberRuns(listed []files.File, deleted map[string]li
 	}
 	for name := range unlisted {
 		last := t.ledger.get(weightsKey(c.dir, name))
-		last.Listed = listedFile{}
+		last.At, last.Listed = t.listedAt, listedFile{}
 		t.ledger.put(weightsKey(c.dir, name), last)
 	}
 }
@@ -87,7 +87,24 @@ func (c outputDir) rememberUpload(name string, e filecopy.VolumeEntry) {
 // this machine knows.
 func (c outputDir) listed(name string) (_ record, isListed bool) {
 	r := c.ledger.get(weightsKey(c.dir, name))
-	return r, r.Listed.Dir == c.volume && !c.ledger.wasClearedAfter(c.volume, name, r.At)
+	return r, c.isCurrent(name, r)
+}
+
+func (c outputDir) isCurrent(name string, r record) bool {
+	return r.Listed.Dir == c.volume && !c.ledger.wasClearedAfter(c.volume, name, r.At)
+}
+
+// withDownloads completes a weights record of version 0.10.0, which has only a size. It takes the
+// rest from the last download into the nearest directory.
+func (c outputDir) withDownloads(name string, r record) record {
+	for up := 1; r.At.IsZero() && up <= 1+strings.Count(name, "/"); up++ {
+		for _, file := range c.ledger.namesBeside(c.absolute(ancestor(name, up)) + string(os.PathSeparator)) {
+			if file.Source.Dir == c.volume && !file.Source.Reported && file.At.After(r.At) {
+				r.At, r.Listed = file.At, listedFile{Dir: c.volume, Up: up, Seen: file.At}
+			}
+		}
+	}
+	return r
 }
 
 // isDeleted reports whether the local directory that is up levels above the weights at name is
@@ -113,7 +130,11 @@ func (c outputDir) isMissing(name string) bool {
 func (c outputDir) deletedWeights() map[string]listedFile {
 	deleted := map[string]listedFile{}
 	for name := range c.ledger.listedWeights(c.dir) {
-		if r, isListed := c.listed(name); isListed && c.isDeleted(name, r.Listed.Up) {
+		r := c.ledger.get(weightsKey(c.dir, name))
+		if r.Size > 0 && c.isDeleted(name, 1) {
+			r = c.withDownloads(name, r)
+		}
+		if c.isCurrent(name, r) && c.isDeleted(name, r.Listed.Up) {
 			deleted[name] = r.Listed
 		}
 	}

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"os"
@@ -27,6 +28,9 @@ type change struct {
 	key     string   // identifies this exact difference; another edit of the same file gives another key
 	text    string   // what differs, as one sentence without a period
 	choices []string // "Label that says what it discards: command", the harmless one first
+	// parts divides a change that covers too many files for a key each. A part has one or more IDs
+	// without spaces. The change is ignored if each part has an ID that was ignored under this key.
+	parts [][]string
 }
 
 // addChanges records changes for the next call of checkChanges, so that one refusal lists the
@@ -66,13 +70,13 @@ func (r *Tracker) checkChanges(changes []change) error {
 	if r.Tool {
 		how = `add "ignore_changes":true`
 	}
-	steps := slices.Concat(harmless, others, []string{"Submit anyway, and do not ask again: " + how})
+	steps := slices.Concat(harmless, others, []string{"Submit anyway, and ignore these changes from now on: " + how})
 	return &failure.State{Exit: failure.ExitUsage, Code: CodeFilesDiffer, Text: strings.Join(texts, "; ") + ". " + textfmt.Steps(steps...)}
 }
 
-// ignoredPath returns the empty file that marks a change as ignored, or "" without a cache. With a
-// file for each change, concurrent submissions need no lock. It is in the user's cache, where a
-// cloned project cannot supply it.
+// ignoredPath returns the file that marks a change as ignored, and lists the IDs of its parts, or ""
+// without a cache. Each change has its own file, which only grows, so concurrent submissions need
+// no lock. It is in the user's cache, where a cloned project cannot supply it.
 func (r *Tracker) ignoredPath(c change) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -83,8 +87,23 @@ func (r *Tracker) ignoredPath(c change) string {
 }
 
 func (r *Tracker) wasIgnored(c change) bool {
-	_, err := os.Stat(r.ignoredPath(c))
-	return err == nil
+	_, isIgnored := r.newParts(c)
+	return isIgnored
+}
+
+// newParts returns the IDs of the parts of c that the user has not ignored yet.
+func (r *Tracker) newParts(c change) (ids []string, isIgnored bool) {
+	mark, err := os.ReadFile(r.ignoredPath(c))
+	known := map[string]bool{}
+	for id := range strings.FieldsSeq(string(mark)) {
+		known[id] = true
+	}
+	for _, part := range c.parts {
+		if !slices.ContainsFunc(part, func(id string) bool { return known[id] }) {
+			ids = append(ids, part...)
+		}
+	}
+	return ids, err == nil && len(ids) == 0
 }
 
 // rememberChanges marks the changes of a successful submission as ignored, and deletes expired
@@ -93,12 +112,13 @@ func (r *Tracker) rememberChanges() {
 	var path string
 	named := map[string]bool{} // several changes can share a text
 	for _, c := range r.changes {
-		if !r.wasIgnored(c) && !named[c.text] {
+		ids, isIgnored := r.newParts(c)
+		if !isIgnored && !named[c.text] {
 			named[c.text] = true
 			r.emit(Warning{Text: "ignoring this change: " + c.text})
 		}
 		path = r.ignoredPath(c)
-		if err := writeMark(path); err != nil {
+		if err := writeMark(path, ids); err != nil {
 			r.emit(Warning{Text: "cannot remember the ignored changes, so the next job will be refused again: " + err.Error()})
 			return
 		}
@@ -108,8 +128,8 @@ func (r *Tracker) rememberChanges() {
 	}
 }
 
-// writeMark creates an empty file, or renews its modification time.
-func writeMark(path string) error {
+// writeMark appends ids to a file, which it creates if necessary, and renews its modification time.
+func writeMark(path string, ids []string) error {
 	if path == "" {
 		_, err := os.UserCacheDir()
 		return err
@@ -117,7 +137,14 @@ func writeMark(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	if len(ids) > 0 {
+		_, err = f.WriteString("\n" + strings.Join(ids, "\n"))
+	}
+	if err := cmp.Or(err, f.Close()); err != nil {
 		return err
 	}
 	return os.Chtimes(path, time.Time{}, time.Now())

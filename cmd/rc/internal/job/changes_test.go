@@ -35,8 +35,8 @@ func submitChanges(project string, ignore bool, keys ...string) error {
 func TestOneRefusalHasAllChangesAndTheHarmlessChoicesFirst(t *testing.T) {
 	for tool, wayPast := range map[bool]string{false: "--ignore-changes", true: `"ignore_changes":true`} {
 		r := &Tracker{Files: newChangesProject(t), Tool: tool}
-		r.addChanges([]change{{"a", "out differs", []string{"Keep both: rc fetch j-1", "Discard: rc volume clear out"}}})
-		err := r.checkChanges([]change{{"b", "data differs", []string{"Update: rc volume sync data"}}})
+		r.addChanges([]change{{key: "a", text: "out differs", choices: []string{"Keep both: rc fetch j-1", "Discard: rc volume clear out"}}})
+		err := r.checkChanges([]change{{key: "b", text: "data differs", choices: []string{"Update: rc volume sync data"}}})
 		if err == nil {
 			t.Fatal("got no refusal")
 		}
@@ -99,5 +99,24 @@ func TestOnlyChangesThatNoLongerOccurAreForgotten(t *testing.T) {
 	}
 	if submitChanges(project, false, "gone") == nil {
 		t.Error("an expired change is still ignored")
+	}
+}
+
+func TestAnIgnoredPartOfAChangeStaysIgnored(t *testing.T) {
+	project := newChangesProject(t)
+	for _, step := range []struct {
+		parts [][]string
+		isNew bool
+	}{
+		{[][]string{{"edit", "contents"}, {"scratch"}}, true},
+		{[][]string{{"touched", "contents"}}, false},
+		{[][]string{{"edit"}, {"next"}}, true},
+		{[][]string{{"scratch"}, {"next"}}, false},
+	} {
+		r := &Tracker{Files: project}
+		if err := r.checkChanges([]change{{key: "data", parts: step.parts}}); (err != nil) != step.isNew {
+			t.Errorf("%v: got %v, want a refusal: %v", step.parts, err, step.isNew)
+		}
+		r.rememberChanges()
 	}
 }

@@ -9,11 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"rcd/filecopy"
 	"rcd/internal/manifest"
+	"rcd/internal/worktree"
 )
 
 func must(t *testing.T, err error) {
@@ -135,7 +137,7 @@ func TestAnEditDuringTheUploadGetsNoChecksum(t *testing.T) {
 	}
 }
 
-func TestOnlyTheNextEditChangesTheKey(t *testing.T) {
+func TestOnlyTheNextEditIsANewDifference(t *testing.T) {
 	for name, prepare := range map[string]func(Data) error{
 		"manifest":     func(Data) error { return nil },
 		"no manifest":  func(d Data) error { return os.Remove(d.Manifest) },
@@ -152,16 +154,23 @@ func TestOnlyTheNextEditChangesTheKey(t *testing.T) {
 			{"", true},
 			{"touch labels a/x z/y.cache; chmod 600 labels", false},
 			{rewriteKeepingTime, true},
-			{"rm a/x", true},
+			{"rm a/x", name == "manifest"},
 			{"touch new", true},
+			{"rm new", false},
 			{"", false},
 		} {
 			script(t, d.Dir, c.edit)
 			found := check(t, d)
-			if found.Files == 0 || found.NoRecord != (name != "manifest") || seen[found.Key] == c.isNew {
-				t.Errorf("%s, %q: got %+v, want changes, and a new key: %v", name, c.edit, found, c.isNew)
+			isNew := false
+			for _, ids := range found.Differences {
+				isNew = isNew || !slices.ContainsFunc(ids, func(id string) bool { return seen[id] })
+				for _, id := range ids {
+					seen[id] = true
+				}
 			}
-			seen[found.Key] = true
+			if found.Files == 0 || found.NoRecord != (name != "manifest") || isNew != c.isNew {
+				t.Errorf("%s, %q: got %+v, want changes, and a new one: %v", name, c.edit, found, c.isNew)
+			}
 		}
 	}
 }
@@ -181,10 +190,31 @@ func TestAnIncompleteCheckFails(t *testing.T) {
 	if _, err := d.Check(ctx, func() {}); !errors.Is(err, context.Canceled) {
 		t.Errorf("after an interruption: got %v", err)
 	}
+}
+
+func TestADamagedManifestCountsAsNoRecord(t *testing.T) {
+	d := uploaded(t)
 	info, err := os.Stat(d.Manifest)
 	must(t, err)
 	must(t, os.Truncate(d.Manifest, info.Size()-5))
-	if _, err := d.Check(t.Context(), func() {}); !errors.Is(err, manifest.ErrDamaged) {
-		t.Errorf("with a truncated manifest: got %v", err)
+	if found := check(t, d); !found.NoRecord || found.Files != 5 {
+		t.Errorf("got %+v, want 5 files without a record", found)
+	}
+}
+
+func TestAnUnreadableDirectoryHidesNoOtherChange(t *testing.T) {
+	d := uploaded(t)
+	root, err := os.OpenRoot(d.Dir)
+	must(t, err)
+	defer func() { _ = root.Close() }()
+	// Permissions do not stop the superuser, but a path that is too long does.
+	must(t, root.MkdirAll("a"+strings.Repeat("/"+strings.Repeat("d", 200), 25), 0o700))
+	script(t, d.Dir, "printf horse >z/y")
+	if found := check(t, d); len(found.Unread) != 1 || found.Files != 1 || !slices.Equal(found.Edited, []string{"z/y"}) {
+		t.Errorf("got %+v, want one unread directory and the edit", found)
+	}
+	changed, unread, err := FindOutputs(t.Context(), d.Dir, d.Dir, func(e worktree.Entry) bool { return e.Path == "z/y" })
+	if len(changed) != 1 || len(unread) != 1 || err != nil {
+		t.Errorf("got %v, %v and %v, want the edit and one unread directory", changed, unread, err)
 	}
 }

@@ -41,7 +41,7 @@ func isCache(name string) bool {
 // manifest.Record.Changed.
 func ChangeTimes(ctx context.Context, dir string) (map[string]int64, error) {
 	times := map[string]int64{}
-	return times, walk(ctx, dir, "", func(e worktree.Entry) error {
+	return times, walk(ctx, dir, "", nil, func(e worktree.Entry) error {
 		if e.Mode.IsRegular() {
 			times[e.Path] = e.Changed
 		}
@@ -51,15 +51,21 @@ func ChangeTimes(ctx context.Context, dir string) (map[string]int64, error) {
 
 // walk visits the entries that an upload would list, in manifest order. It starts at below, a
 // subdirectory of top. If visit returns fs.SkipDir, walk continues with the entry's next sibling.
-func walk(ctx context.Context, top, below string, visit func(worktree.Entry) error) error {
+//
+// If unread is not nil, it receives each subdirectory that cannot be listed, and walk continues.
+func walk(ctx context.Context, top, below string, unread func(dir string, err error), visit func(worktree.Entry) error) error {
 	entries, err := list(ctx, top, below)
 	if err != nil {
-		return err
+		if unread == nil || below == "" || ctx.Err() != nil {
+			return err
+		}
+		unread(below, err)
+		return nil
 	}
 	for _, e := range entries {
 		err := visit(e)
 		if err == nil && e.Mode.IsDir() {
-			err = walk(ctx, top, e.Path, visit)
+			err = walk(ctx, top, e.Path, unread, visit)
 		}
 		if err != nil && !errors.Is(err, fs.SkipDir) {
 			return err

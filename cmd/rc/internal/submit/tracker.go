@@ -35,8 +35,8 @@ func (t Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, run
 // ledger implements job.Ledger.
 type ledger struct{}
 
-func (ledger) CheckOutputs(ctx context.Context, project, dir, volume string) localchanges.Outputs {
-	return fetch.CheckOutputs(ctx, project, dir, volume)
+func (ledger) CheckOutputs(ctx context.Context, project, dir, volume string, list localchanges.VolumeLister) localchanges.Outputs {
+	return fetch.CheckOutputs(ctx, project, dir, volume, list)
 }
 
 func (ledger) FetchedFiles(tree *worktree.Tree) map[string]mirror.Generated {

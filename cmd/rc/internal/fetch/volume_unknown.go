@@ -1,0 +1,64 @@
+package fetch
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/cmd/rc/internal/localchanges"
+	"rcd/filecopy"
+	"rcd/internal/worktree"
+)
+
+// Local weights that the ledger does not know are either an addition, or replace the weights of a
+// job that was never fetched. This file asks the host. It asks once for each local version, because
+// the user cannot have meant to discard what a job writes afterwards.
+
+// addedKey returns the ledger key for the version of a local file that has replaced nothing.
+func addedKey(local string) string { return "added " + local }
+
+func (c outputDir) addedRecord(e worktree.Entry) record {
+	return record{Stamps: fmt.Sprint(e.Size, e.Modified, e.Changed, " ", c.volume)}
+}
+
+// isUnknown reports whether the user has written local weights that the volume may or may not have.
+func (c outputDir) isUnknown(e worktree.Entry) bool {
+	if !e.Mode.IsRegular() || !checkpoint.IsWeights(e.Path, e.Size) || c.volumeHas(e.Path) || c.isConflictCopy(e.Path) {
+		return false
+	}
+	last := c.ledger.get(c.absolute(e.Path))
+	isTransferred := last.hasLocalVersion(e.Size, e.Modified) && !last.wasRestored(e.Changed)
+	return !isTransferred && c.ledger.get(addedKey(c.absolute(e.Path))) != c.addedRecord(e)
+}
+
+// lookUp records for each unknown file among local whether the volume has another version.
+func (c outputDir) lookUp(local []worktree.Entry, list localchanges.VolumeLister) error {
+	local = slices.DeleteFunc(slices.Clone(local), func(e worktree.Entry) bool { return !c.isUnknown(e) })
+	if len(local) == 0 {
+		return nil
+	}
+	var names []string
+	for _, e := range local {
+		names = append(names, e.Path)
+	}
+	began := time.Now()
+	listed, err := list(names)
+	if err != nil {
+		return err
+	}
+	onHost := map[string]filecopy.OfferedFile{}
+	for _, f := range listed {
+		onHost[f.Path] = f
+	}
+	for _, e := range local {
+		// The same size and time indicate a copy that the ledger has missed, or the volume itself.
+		if f, exists := onHost[e.Path]; exists && (f.Size != e.Size || f.Modified.UnixNano() != e.Modified) {
+			c.ledger.put(weightsKey(c.dir, e.Path), record{Size: f.Size, At: began, Listed: listedFile{Dir: c.volume, Modified: f.Modified.UnixNano()}})
+		} else {
+			c.ledger.put(addedKey(c.absolute(e.Path)), c.addedRecord(e))
+		}
+	}
+	c.ledger.save()
+	return nil
+}
