@@ -112,7 +112,7 @@ func (c *Cluster) colleague(name string) colleague {
 	c.t.Helper()
 	home := c.t.TempDir()
 	u := colleague{c, home, []string{"HOME=" + home, "GIT_CONFIG_NOSYSTEM=1", "PATH=" + filepath.Dir(bin.RC) + ":" + os.Getenv("PATH")}}
-	u.must("rc login " + c.joinCodeOf(name))
+	u.must(c.bin.RC + " login " + c.joinCodeOf(name))
 	return u
 }
 
