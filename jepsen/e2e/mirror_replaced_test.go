@@ -75,9 +75,11 @@ func TestWaitingForAJobThatHasTheSameModelRequiresFrom(t *testing.T) {
 	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
 	u.must(writeTrainer + "; rc run sh train.sh out old")
 	earlier := u.finished("cat out/model.pt")
+	prepared := u.finished("touch prepared")
 	hold := u.must("rc hold --detach --ttl 1h --reason test")
 	id := u.must("rc run --detach sh train.sh out new")
 	u.says(2, "rc run --detach --after-any "+id+" true", id+` may replace "out/model.pt"`)
+	u.says(2, "rc run --detach --from "+prepared+" --after "+id+" true", id+` may replace "out/model.pt"`)
 	rerun := u.must("rc again " + earlier + " --detach " + u.says(2, "rc again "+earlier+" --detach --after "+id, fromStep))
 	eval := u.must("rc run --detach --after " + id + " " + u.says(2, "rc run --detach --after "+id+" true", fromStep) + " cat out/model.pt")
 	fetch := u.says(2, "rc run --detach --after "+id+" true", overwriteStep)
@@ -105,7 +107,8 @@ func TestAnInheritedBuildSeesWhatWasEditedWhileItsJobWaited(t *testing.T) {
 	const build = ` bash -c '[ kernel.cpp -nt out/kernel ] && cp kernel.cpp out/kernel; cat out/kernel'`
 	hold := u.must("echo old >kernel.cpp; rc hold --detach --ttl 1h --reason test")
 	id := u.must("rc run --detach" + build)
-	u.must("echo edited >notes.py; rc run --detach --from " + id + " true")
+	u.must("echo edited >notes.py; echo 'lint: notes.py' >Makefile; rc run --detach --from " + id + " true")
+	u.says(2, "echo make >all.sh; rc run --detach --from "+id+" sh all.sh", "would not rebuild")
 	wait := u.says(2, "echo new >kernel.cpp; rc run --from "+id+build, `you changed "kernel.cpp"(?s:.*?)submit again: (.*)`)
 	u.wants("rc release "+hold+" >&2; "+wait+" >&2; rc run --from "+id+build, "new")
 }

@@ -17,7 +17,7 @@ type MissingPathError struct {
 }
 
 func (e *MissingPathError) Error() string {
-	return fmt.Sprintf("a path of --from matches no results of %s; list them: rc files %[1]s", e.Source)
+	return fmt.Sprintf("a --from path is not among the results of %s; list them: rc files %[1]s", e.Source)
 }
 
 // checkWanted returns a *MissingPathError if the loaded layers have no file at a wanted path.

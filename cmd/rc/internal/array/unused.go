@@ -100,7 +100,7 @@ func (u *Unused) Refusal(setEnv func(name, value string) string) error {
 	placeholder := "{" + name + "}"
 	return &failure.Usage{Text: fmt.Sprintf("jobs that differ only in %s would run the same command; add %s to the command, or read %s in your program. ",
 		strings.Join(u.Names, " and "), placeholder, model.EachEnv(name)) +
-		textfmt.Step + "If your program reads it, or you want repetitions, add: " + setEnv(variableFor(name), placeholder)}
+		textfmt.Step + "If your program reads it, or to repeat the run, add: " + setEnv(variableFor(name), placeholder)}
 }
 
 // variableFor returns the name of an environment variable that can be set to a parameter's values

@@ -84,6 +84,15 @@ func IsReport(name string) bool {
 	}
 }
 
+// IsDataset reports whether a name suggests a table of prepared data, such as data/train.jsonl.
+// IsReport is also true for most of these.
+func IsDataset(name string) bool {
+	name = strings.ToLower(name)
+	isTable := slices.Contains([]string{".csv", ".tsv", ".jsonl", ".db", ".sqlite", ".sqlite3"}, path.Ext(name))
+	dataWords := []string{"corpus", "data", "dataset", "dev", "feature", "split", "test", "train", "val", "valid", "validation"}
+	return isTable && hasWord(name, dataWords) && !hasWord(name, reportWords) && !hasWord(name, []string{"pred", "prediction"})
+}
+
 // hasWord reports whether a name contains one of the words, or its plural.
 func hasWord(name string, words []string) bool {
 	for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return !unicode.IsLetter(r) }) {

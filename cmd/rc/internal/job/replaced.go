@@ -288,7 +288,7 @@ func (r *Tracker) awaited(o client.SubmitOptions) []string {
 // model files. Other generated files are usually prepared data, which a pipeline only reads.
 func (r *Tracker) checkAwaited(ctx context.Context, o client.SubmitOptions, u *upload) error {
 	models := slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool { return !checkpoint.HasModelExtension(name) })
-	if len(models) == 0 || len(r.sources(o)) > 0 {
+	if len(models) == 0 {
 		return nil
 	}
 	var found []*replacement
@@ -306,6 +306,12 @@ func (r *Tracker) checkAwaited(ctx context.Context, o client.SubmitOptions, u *u
 		j := earlierJobOf(state)
 		if names := slices.DeleteFunc(slices.Clone(models), func(name string) bool { return !j.keeps(name) || !u.had(j, name) }); len(names) > 0 {
 			found = append(found, &replacement{earlierJob: j, names: names, remains: true})
+		}
+	}
+	if len(r.sources(o)) > 0 {
+		var err error
+		if found, err = r.withoutSuperseded(ctx, o, found); err != nil {
+			return err
 		}
 	}
 	r.addChanges(r.describeReplacements(o, u, found))

@@ -59,7 +59,7 @@ func (f *replacement) change() change {
 	switch {
 	case f.isUnfinished():
 		c.key = fmt.Sprint("waiting for ", f.Job)
-		c.text = fmt.Sprintf("%s may replace %s, but waiting for a job passes no files, so this job would get your older copy", f.ID, files)
+		c.text = fmt.Sprintf("%s may replace %s, but this job only waits for it, and would get your older copy", f.ID, files)
 	case f.unlisted != nil:
 		c.text = fmt.Sprintf("%s may have replaced %s, and rc cannot check (%s)", f.ID, files, textfmt.Line(failure.Of(f.unlisted).Message))
 	case f.aside:
@@ -74,7 +74,7 @@ func (f *replacement) change() change {
 // version, which may be the only copy, so it is never the first choice without a backup.
 func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replacement) []string {
 	var ids, fetches []string
-	// A job that cannot wait cannot have sources.
+	// --from may have to wait in the queue, so services, --no-wait and jobs in a hold cannot use it.
 	inherits := r.hold == "" && r.Service == nil && !o.NoWait
 	effect := "overwriting your older copy"
 	for _, f := range found {
@@ -104,7 +104,7 @@ func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replace
 	if inherits {
 		option := "--from " + textfmt.ShellWord(strings.Join(ids, ","))
 		if r.Tool {
-			option = strings.Join(ids, ", ") + " to the argument from"
+			option = strings.Join(ids, ", ") + ` to the "from" argument`
 		}
 		first = fmt.Sprintf("Use the results of %s, and keep your copy: add %s", jobs, option)
 	}

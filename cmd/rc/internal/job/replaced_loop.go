@@ -9,6 +9,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/wire"
 )
 
@@ -46,17 +47,25 @@ func (l submitLoop) includes(j *wire.Job) bool {
 		return false
 	}
 	identical := slices.Equal(j.Command, l.o.Command) && maps.Equal(j.Env, l.o.Env) && j.Cwd == l.o.Cwd
-	return !identical && slices.Equal(programOf(j.Command), programOf(l.o.Command))
+	return !identical && slices.Equal(programOf(commandWords(j.Command, j.Env)), programOf(commandWords(l.o.Command, l.o.Env)))
 }
 
+// commandWords returns the words of a job's command, followed by those of its sbatch script.
+func commandWords(command []string, env map[string]string) []string {
+	return strings.Fields(strings.Join(slices.Concat(command, runner.CommandOf(env)), " "))
+}
+
+// stages are arguments that select a step of a pipeline, as in main.py train or mode=eval.
+var stages = []string{"eval", "evaluate", "export", "fit", "generate", "infer", "predict", "test", "train", "val", "validate"}
+
 // programOf returns the words of a command, with "" in place of each that may be a parameter.
-func programOf(command []string) []string {
-	words := strings.Fields(strings.Join(command, " "))
+func programOf(words []string) []string {
 	program := make([]string, len(words))
 	for i, word := range words {
 		isScript := slices.Contains([]string{".py", ".sh"}, path.Ext(word))
 		isTarget := i > 0 && slices.Contains([]string{"-c", "-m", "batch", "make", "run", "sh", "bash"}, words[i-1])
-		if i == 0 || isScript || isTarget {
+		isStage := slices.Contains(stages, word[strings.LastIndexAny(word, "-=")+1:])
+		if i == 0 || isScript || isTarget || isStage {
 			program[i] = word
 		}
 	}

@@ -22,6 +22,8 @@ func TestOnlyTheSameProgramInAnUnbrokenLoopIsIndependent(t *testing.T) {
 		{"python train.py", "python train.py", []time.Duration{1}, false},
 		{"uv run python train.py", "uv run python eval.py", []time.Duration{1}, false},
 		{"python -m train", "python -m eval", []time.Duration{1}, false},
+		{"python main.py train", "python main.py eval", []time.Duration{1}, false},
+		{"yolo mode=train", "yolo mode=val", []time.Duration{1}, false},
 		{"make train", "make eval", []time.Duration{1}, false},
 		{"rc slurm batch train.sbatch", "rc slurm batch eval.sbatch", []time.Duration{1}, false},
 	} {

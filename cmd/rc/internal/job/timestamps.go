@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -23,10 +24,7 @@ import (
 // the results built from its previous version. A job that inherits those results would not rebuild
 // them. For results that have been fetched, mirror.Record.Outdate prevents that.
 
-var (
-	buildTools = []string{"cmake", "gmake", "make", "ninja", "snakemake"}
-	buildFiles = []string{"GNUmakefile", "Makefile", "makefile", "Snakefile"}
-)
+var buildTools = []string{"cmake", "gmake", "make", "ninja", "snakemake"}
 
 // dateEdits makes the files that were edited after the submission of a source job newer than that
 // job's results. If the job has not finished, no such time is known, so it records a change for
@@ -98,15 +96,16 @@ func (r *Tracker) lastWrite(ctx context.Context, j *earlierJob) time.Time {
 // checkBuildInputs records a change if a tool that compares modification times depends on one of
 // the files that were edited after the submission of an unfinished job.
 func (r *Tracker) checkBuildInputs(o client.SubmitOptions, source *wire.Job, dir string, edited []*worktree.Entry) {
-	words := strings.Fields(strings.Join(slices.Concat(source.Command, o.Command), " "))
-	builds := slices.ContainsFunc(words, func(word string) bool { return slices.Contains(buildTools, path.Base(word)) })
-	var rules strings.Builder
-	for _, name := range buildFiles {
-		text, _ := os.ReadFile(filepath.Join(dir, o.Cwd, name)) // most do not exist
-		rules.Write(text)
+	words := slices.Concat(commandWords(source.Command, source.Env), commandWords(o.Command, o.Env))
+	for _, word := range words { // visits only the words of the commands
+		if path.Ext(word) == ".sh" {
+			script, _ := os.ReadFile(filepath.Join(dir, o.Cwd, word)) // it may exist only on the host
+			words = append(words, strings.Fields(regexp.MustCompile(`#.*`).ReplaceAllString(string(script), ""))...)
+		}
 	}
+	builds := slices.ContainsFunc(words, func(word string) bool { return slices.Contains(buildTools, path.Base(word)) })
 	for _, e := range edited {
-		if builds || mirror.IsNativeSource(e.Path) || strings.Contains(rules.String(), path.Base(e.Path)) {
+		if builds || mirror.IsNativeSource(e.Path) {
 			r.addChanges([]change{{
 				key:     fmt.Sprint("edits during ", mirror.JobOf(source)),
 				text:    fmt.Sprintf("you changed %q after submitting %s, whose results will look newer, so a tool such as make would not rebuild them", e.Path, source.ID),

@@ -48,7 +48,8 @@ func (r *Tracker) syncedUpload(tree *worktree.Tree) *upload {
 func (u *upload) inputs() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool {
 		// Every run of Weights & Biases replaces the link wandb/latest-run.
-		return checkpoint.IsReport(name) || slices.Contains(strings.Split(name, "/"), "wandb")
+		isReport := checkpoint.IsReport(name) && !checkpoint.IsDataset(name)
+		return isReport || slices.Contains(strings.Split(name, "/"), "wandb")
 	})
 }
 
