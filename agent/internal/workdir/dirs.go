@@ -271,11 +271,17 @@ type origin struct {
 func originFile(dir string) string { return filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)) }
 
 // readOrigin returns the zero value for an origin that is missing or damaged.
-func readOrigin(dir string) (o origin) {
-	if data, err := os.ReadFile(originFile(dir)); err != nil || json.Unmarshal(data, &o) != nil {
-		return origin{}
-	}
+func readOrigin(dir string) origin {
+	o, _ := loadOrigin(dir)
 	return o
+}
+
+// loadOrigin is readOrigin, and also reports whether the origin was readable.
+func loadOrigin(dir string) (o origin, readable bool) {
+	if data, err := os.ReadFile(originFile(dir)); err != nil || json.Unmarshal(data, &o) != nil {
+		return origin{}, false
+	}
+	return o, true
 }
 
 // writeOrigin replaces a directory's origin. The write is crash-safe only if synced is true.

@@ -86,14 +86,14 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 	if known && last.modified.Equal(e.modified) {
 		return last
 	}
-	o := readOrigin(e.path)
+	o, readable := loadOrigin(e.path)
 	// A baseline proves that the job started, even if its origin file is missing or outdated.
 	_, err := os.Lstat(originFile(e.path) + baselineSuffix)
 	started := err == nil
 	now := usage{total: sizeBelow(ctx, e.path), unstarted: o.Unstarted && !started, modified: e.modified}
 	now.written, now.results, err = d.summarize(ctx, e.path, o.allWork())
-	lostOrigin := started && o == origin{} // its --results may have named a cache directory
-	if err != nil || lostOrigin {          // assume that everything is a result
+	lostOrigin := started && !readable // its --results may have named a cache directory
+	if err != nil || lostOrigin {      // assume that everything is a result
 		now.written, now.results = summary{}, now.total
 	}
 	now.selected = now.written
