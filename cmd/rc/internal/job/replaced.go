@@ -287,7 +287,9 @@ func (r *Tracker) awaited(o client.SubmitOptions) []string {
 // checkAwaited records a change for each unfinished job in --after or --after-any that has the same
 // model files. Other generated files are usually prepared data, which a pipeline only reads.
 func (r *Tracker) checkAwaited(ctx context.Context, o client.SubmitOptions, u *upload) error {
-	models := slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool { return !checkpoint.HasModelExtension(name) })
+	models := slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool {
+		return !checkpoint.HasModelExtension(name) || u.generated[name].By.IsArray() // jobs do not write to a-12/
+	})
 	if len(models) == 0 {
 		return nil
 	}
