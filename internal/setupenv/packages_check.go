@@ -19,7 +19,7 @@ import (
 // steer the installers, and a check afterward catches those that ignored them.
 
 const (
-	// exitWrongPackage is the exit code of a build that fails that check, as of a failed installer.
+	// exitWrongPackage is the exit code of a build that fails checkInstalled. It matches pip's.
 	exitWrongPackage = 1
 	constraintsFile  = "local-versions.txt"
 	constraintsHook  = "rc_constraints.pth"
@@ -49,12 +49,16 @@ func (l localPackages) unmet(installed map[string]distribution) packagelist.List
 }
 
 // constraints returns the versions that the setup must not deviate from: those that the host has
-// not installed itself.
+// not installed itself, and those that the setup would upgrade.
 func (l localPackages) constraints(env string) packagelist.List {
 	if !l.list.Installs() {
 		return l.withRole(packagelist.Kept) // including those that a clone already has
 	}
-	return l.unmet(installedIn(env))
+	installed := installedIn(env)
+	unmet := l.unmet(installed)
+	return slices.DeleteFunc(l.withRole(packagelist.Kept), func(p packagelist.Package) bool {
+		return !unmet.Has(p.Name) && (!p.Always || installed[p.Name].origin == direct)
+	})
 }
 
 // runSetup runs the commands with constraints for pip and uv, in addition to the user's own.
@@ -98,7 +102,13 @@ func (w *builder) checkInstalled(installed map[string]distribution, constraints 
 		case has.isOtherCommit(p) && !has.pinned:
 			published = append(published, fmt.Sprintf("%s%s, but commit %.12s instead of %.12s\n"+
 				"rc:   Name the commit that you want in setup, or reinstall the package locally.", packagelist.NotOwnCopy, p.Name, has.commit, p.Commit))
-		case !present || has.origin == direct || packagelist.IsPrivateBuild(has.version):
+		case !present:
+		case (p.FromDirectory || p.Role == packagelist.Editable) && !has.fromDirectory && has.origin != unrecorded &&
+			(has.origin == direct || packagelist.IsPrivateBuild(has.version)):
+			published = append(published, fmt.Sprintf("%s%s, but one from a URL, archive or index, which lacks any changes in your directory\n"+
+				"rc:   Install it from that directory in setup, and remove the other source.\n"+
+				"rc:   If both have the same code, add this line to setup instead: %s %[2]s", packagelist.NotOwnCopy, p.Name, packagelist.AcceptPrefix))
+		case has.origin == direct || packagelist.IsPrivateBuild(has.version):
 		case has.origin == unrecorded && !constraints.Has(p.Name): // rc found no request by name
 		default:
 			published = append(published, ownCopyMessage(p.Name, "installed the published "+p.Name+" "+has.version))
@@ -122,7 +132,9 @@ func (w *builder) checkInstalled(installed map[string]distribution, constraints 
 			"rc:   Add this line at the end of setup:\nrc:   pip install " + strings.Join(wanted, " ")}
 	}
 	if different != nil {
-		return &failure{exitWrongPackage, versionMessage(different)}
+		return &failure{exitWrongPackage, packagelist.NotLocalVersion + someOf(different) + ", because setup bypassed rc's constraints\n" +
+			`rc:   If it sets PIP_CONSTRAINT or UV_CONSTRAINT, keep rc's value: PIP_CONSTRAINT="$PIP_CONSTRAINT FILE"` + "\n" +
+			"rc:   To use another version of a public package, pin it in setup or its requirements."}
 	}
 	return nil
 }
@@ -163,8 +175,8 @@ func ownCopyMessage(name, instead string) string {
 		packagelist.NotOwnCopy, name, instead, packagelist.AcceptPrefix)
 }
 
-// versionMessage cannot tell whether a package is private, because installers do not record the
-// index. Another version of a private name would be a stranger's package.
+// versionMessage explains unavailable versions. It covers both private and public packages, because
+// installers do not record the index.
 func versionMessage(versions []string) string {
 	return packagelist.NotLocalVersion + someOf(versions) + ", which this host cannot install or another requirement excludes\n" +
 		"rc:   For a private package, give its index or source in setup.\n" +

@@ -20,10 +20,20 @@ func record(entry, name, version string, files ...string) string {
 	return script
 }
 
+// condaOwns returns a command that lists an entry of site-packages in the manifest of a conda package.
+func condaOwns(release, entry string) string {
+	return fmt.Sprintf(`; mkdir -p "$RC_ENV/conda-meta"; echo '"%s/%s/x"' >"$RC_ENV/conda-meta/%s-0.json"`, fakeSite, entry, release)
+}
+
+var (
+	sixFromURL      = record("six.dist-info", "six", "1", "direct_url.json", `{"url": "https://example.com/six", "vcs_info": {"commit_id": "b2"}}`)
+	sixFromPipClone = `mkdir -p "$RC_ENV/src/six"; ` +
+		record("six.dist-info", "six", "1", "direct_url.json", `{"url": "file://'"$RC_ENV"'/src/six", "dir_info": {}}`)
+)
+
 func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 	const notOwn, notKept = packagelist.NotOwnCopy + "six, but ", "cannot have your local numpy=="
 	const onBranch = `{"vcs_info": {"commit_id": "b2", "requested_revision": "main"}}`
-	const listedByConda = `; cd "$RC_ENV"; mkdir conda-meta; echo site-packages/six.egg-info/PKG-INFO >conda-meta/six-1-0.json`
 	unbuildable := withList(forkOfSix).with("lib/six/setup.py", "torch")
 	for name, c := range map[string]struct {
 		setup, image string
@@ -38,11 +48,14 @@ func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 		"stranger's package":   {"pip install six", "", withList("keep six==0.3\nown six==0.3\n"), notOwn + "requests that name"},
 		"old pip":              {record("six.egg-info", "six", "1", "installed-files.txt", ""), "", withList("keep six==1\nown six==1\n"), notOwn},
 		"conda's copy":         {record("six.dist-info", "six", "1", "direct_url.json", "{}", "INSTALLER", "conda"), "", withList("own six==1\n"), notOwn},
+		"conda's egg-info":     {record("six.egg-info", "six", "1+g0a") + condaOwns("six-1", "six.egg-info"), "", withList("own six==1\n"), notOwn + "installed"},
+		"upstream's URL":       {sixFromURL, "", withList("own six==1 directory\n"), notOwn + "one from a URL"},
+		"URL over a fork":      {sixFromURL, "", withList(forkOfSix), notOwn + "one from a URL"},
+		"pip's clone":          {sixFromPipClone, "", withList("own six==1 directory\n"), notOwn + "one from a URL"},
 		"other commit":         {record("six.dist-info", "six", "1", "direct_url.json", onBranch), "", withList("own six==1 a1\n"), notOwn + "commit b2 instead of a1"},
 		"missing version":      {"pip install numpy", "", withList("install numpy==3\nkeep numpy==3\n"), notKept + "3,"},
-		"ignored constraint":   {"PIP_CONSTRAINT= pip install numpy", "", withList("keep numpy==1\n"), notKept + "1 (it got 2)"},
+		"ignored constraint":   {"PIP_CONSTRAINT= pip install numpy", "", withList("keep numpy==1\n"), notKept + "1 (it got 2), because setup bypassed"},
 		"conda's version":      {`: rm -r "$RC_ENV"; ` + record("setuptools.dist-info", "setuptools", "84"), "", withList("keep setuptools==79\n"), "pip install setuptools==79\n"},
-		"conda's egg-info":     {record("six.egg-info", "six", "1") + listedByConda, "", withList("own six==1\n"), notOwn},
 		"failing setup":        {`[ ! -e "$RC_ENV/has/numpy" ] || ls absent`, "", withList("install numpy==1\n"), "absent"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -70,6 +83,13 @@ func TestASetupMayInstallOwnCopiesAndLocalVersions(t *testing.T) {
 		"seeded":        {record("setuptools.dist-info", "setuptools", "66"), "keep setuptools==79\n", "", "built"},
 		"private build": {record("six.dist-info", "six", "1+lab1"), "keep six==1+lab1\nown six==1+lab1\n", "", "built"},
 		"old pip":       {record("six.egg-info", "six", "1", "installed-files.txt", ""), "own six==1\n", "", "built"},
+		"directory":     {"pip install --editable lib/six", "own six==1 directory\n", "six=fork ", "built"},
+		"accepted URL":  {sixFromURL + " # published: six", "own six==1 directory\n", "", "built"},
+		"older build":   {record("six.dist-info", "six", "1+lab1"), "own six==1+lab2\n", "", "six 1+lab1 (local 1+lab2)"},
+		"compared":      {"pip install numpy", "compare numpy==1\n", "numpy=2 ", "numpy 2 (local 1)"},
+		"upgrade":       {`read -r pin <"$PIP_CONSTRAINT"; [ "$pin" = numpy==1 ]`, "install numpy==1\nkeep numpy always\n", "numpy=1 ", "built"},
+		"conda's build": {record("torch.dist-info", "torch", "2.5.1.post303") + condaOwns("pytorch-2.5.1", "torch.dist-info"),
+			"keep torch==2.5.1\n", "", "built"},
 		"pinned commit": {record("six.dist-info", "six", "1", "direct_url.json", pinnedCommit), "own six==1 a1\n", "", "commit b2 of six, but yours is a1"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -24,7 +24,7 @@ var layers = map[string]int{
 	"api/internal/catalog": 2, "internal/gpumodel": 1,
 	"cmd/rc/internal/submit": 10, "cmd/rc/internal/joboption": 6, "cmd/rc/internal/cp": 9, "cmd/rc/internal/volumeentry": 6, "cmd/rc/internal/realpath": 0,
 	"internal/nospace": 0, "internal/packagelist": 0, "cmd/rc/internal/localpath": 0, "cmd/rc/internal/venv": 1, "cmd/rc/internal/python": 3,
-	"cmd/rc/internal/localchanges": 3, "internal/manifest": 1,
+	"cmd/rc/internal/localchanges": 3, "internal/manifest": 1, "internal/condameta": 0,
 	"model": 1, "model/selector": 1, "internal/compress": 1,
 	"internal/ages": 2, "internal/codec": 0, "internal/clock": 1, "internal/durable": 0, "internal/volumedir": 1, "internal/ident": 1, "internal/nearest": 1,
 	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/defect/slowdisk": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1, "internal/typedflag": 1, "cmd/rc/internal/foreign": 1, "cmd/rc/internal/envfile": 1, "internal/filelock": 0,

@@ -30,7 +30,7 @@ func (c *setupContents) readCondaPins(file string) {
 
 // condaVersions returns the lines for a setup that runs conda: pins for conda's packages, and
 // constraints for pip's. A package of which the setup asks for another version is free, with its
-// dependencies. It keeps its line from compared, for which the host reports the difference.
+// dependencies. The host reports any version that differs.
 func (g *packageGraph) condaVersions(compared packagelist.List) (list packagelist.List) {
 	isReplaced := func(name, version string) bool {
 		return slices.ContainsFunc(g.setup.conda, func(spec condaSpec) bool { return spec.name == name && !spec.allows(version) })

@@ -18,10 +18,18 @@ import (
 // DependenciesAdvice follows the advice to install a package with --no-deps.
 const DependenciesAdvice = "Install its dependencies in setup too, each from its own source"
 
-// publicVersions returns a line with a role for each public package that has a portable version.
+// privateIndex begins the installer's arguments for a private build.
+const privateIndex = "--index-url URL "
+
+// mayBePublished reports whether the job may take p from an index.
+func (g *packageGraph) mayBePublished(p *venv.Package) bool {
+	return g.isPublic(p) || packagelist.Accepts(g.Setup, p.Name)
+}
+
+// publicVersions returns a line with a role for each such package that has a portable version.
 func (g *packageGraph) publicVersions(role packagelist.Role) (list packagelist.List) {
 	for _, p := range g.packages {
-		if version := portableVersion(p); version != "" && g.isPublic(p) && !g.comesWithPython(p) {
+		if version := portableVersion(p); version != "" && g.mayBePublished(p) && !g.comesWithPython(p) {
 			list = append(list, packagelist.Package{Role: role, Name: p.Name, Version: version})
 		}
 	}
@@ -29,30 +37,43 @@ func (g *packageGraph) publicVersions(role packagelist.Role) (list packagelist.L
 }
 
 // keptVersions returns the constraints for the setup. They omit each package of which the setup
-// asks for another version or copy, and its dependencies.
-func (g *packageGraph) keptVersions() packagelist.List {
-	var replaced []venv.Requirement
+// asks for another version or copy, and its dependencies. An option such as -U asks for that only if
+// the command names the package, and never with another index: the newest release of a private
+// name could be a stranger's.
+func (g *packageGraph) keptVersions() (kept packagelist.List) {
+	var replaced, upgraded []venv.Requirement
 	for _, pin := range g.setup.pins {
-		// With another index, any package may be private, and the newest version a stranger's.
-		pin.reinstall = pin.reinstall && g.source == ""
-		if p := g.byName[pin.Name]; p != nil && g.isPublic(p) && pin.replaces(p) {
+		switch p := g.byName[pin.Name]; {
+		case p == nil:
+		case g.mayBePublished(p) && (pin.replaces(p) || (pin.reinstall && !pin.inList && g.source == "")):
 			replaced = append(replaced, pin.Requirement)
+		case pin.reinstall:
+			upgraded = append(upgraded, pin.Requirement)
+		}
+	}
+	for _, r := range g.setup.likelyPins {
+		if p := g.byName[r.Name]; p != nil && g.mayBePublished(p) && !satisfies(p.Version, r.Specifier) {
+			replaced = append(replaced, r)
 		}
 	}
 	for _, name := range g.setup.projectNames() {
-		if p := g.byName[name]; p != nil && g.isPublic(p) {
+		if p := g.byName[name]; p != nil && g.mayBePublished(p) {
 			replaced = append(replaced, venv.Requirement{Name: name})
 		}
 	}
-	free := g.closure(replaced)
-	return slices.DeleteFunc(g.publicVersions(packagelist.Kept), func(p packagelist.Package) bool {
-		_, isFree := free[p.Name]
-		return isFree
-	})
+	free, held := g.closure(replaced), g.closure(upgraded)
+	for _, line := range g.publicVersions(packagelist.Kept) {
+		_, line.Always = held[line.Name]
+		isUnreleased := !g.isPublic(g.byName[line.Name]) && strings.Contains(line.Version, "dev")
+		if _, isFree := free[line.Name]; !isFree && !isUnreleased {
+			kept = append(kept, line)
+		}
+	}
+	return kept
 }
 
 func (pin setupPin) replaces(p *venv.Package) bool {
-	return pin.FromURL || pin.reinstall || !satisfies(p.Version, pin.Specifier)
+	return pin.FromURL || !satisfies(p.Version, pin.Specifier)
 }
 
 // projectNames returns the likely package names of the directories that the setup installs.
@@ -71,15 +92,16 @@ func (c *setupContents) projectNames() (names []string) {
 // setup requests one by name, a constraint keeps a stranger's release from being built at all.
 // Otherwise a constraint could block the user's copy, whose version may depend on its checkout.
 //
-// The warnings name those requests before the job waits in the queue. They are no refusal, because
-// a program such as make may install the user's copy first. list is what the host installs.
+// The warnings name those requests before the job waits in the queue. rc does not refuse the job,
+// because a program such as make may install the user's copy first. list is what the host installs.
 func (g *packageGraph) ownCopies(list packagelist.List, otherIndex bool) (lines packagelist.List, warnings []string) {
 	requested := g.requestedByName()
 	for _, p := range g.packages {
-		if g.isPublic(p) || packagelist.Accepts(g.Setup, p.Name) {
+		if g.mayBePublished(p) {
 			continue
 		}
-		lines = append(lines, packagelist.Package{Role: packagelist.Own, Name: p.Name, Version: p.Version, Commit: p.Source().Commit})
+		lines = append(lines, packagelist.Package{Role: packagelist.Own, Name: p.Name, Version: p.Version, Commit: p.Source().Commit,
+			FromDirectory: g.isFromDirectory(p)})
 		if !requested[p.Name] {
 			continue
 		}
@@ -88,10 +110,21 @@ func (g *packageGraph) ownCopies(list packagelist.List, otherIndex bool) (lines 
 		}
 		mayBeOnIndex := otherIndex && p.Origin == venv.Index
 		if !list.Has(p.Name) && !mayBeOnIndex {
-			warnings = append(warnings, "setup requests "+p.Name+" from a package index, which lacks your copy. "+textfmt.Steps(g.ownCopySteps(p)...))
+			reason := "you installed it from another source. "
+			if p.Origin == venv.Legacy {
+				reason = "rc cannot tell where your copy is from. "
+			}
+			warnings = append(warnings, "setup requests "+p.Name+" from a package index, but "+reason+textfmt.Steps(g.ownCopySteps(p)...))
 		}
 	}
 	return lines, warnings
+}
+
+// isFromDirectory reports whether p is from a directory of the user's, as opposed to the clone that
+// pip makes inside the environment for "-e git+URL".
+func (g *packageGraph) isFromDirectory(p *venv.Package) bool {
+	_, isClone := localpath.Below(resolved(filepath.Join(g.environment, "src")), p.Dir)
+	return p.Dir != "" && !isClone
 }
 
 // requestedByName returns the local packages that the setup asks an index for, as far as rc can tell.
@@ -131,15 +164,20 @@ func (g *packageGraph) requestedByName() map[string]bool {
 	return requested
 }
 
-// ownCopySteps returns the steps that give a job the user's copy of a package. They never ask an
-// index for its name, which may belong to a stranger there.
+// ownCopySteps returns the steps that give a job the user's copy of a package. They never ask a
+// public index for its name, which may belong to a stranger there.
 func (g *packageGraph) ownCopySteps(p *venv.Package) []string {
 	steps, target := g.sourceOf(p)
 	if target == "" {
 		return steps
 	}
+	_, isInstalled := g.setup.installOf(p)
 	for _, pin := range g.setup.pins {
-		if pin.Name == p.Name && !pin.FromURL && pin.replaces(p) {
+		switch {
+		case pin.Name != p.Name:
+		case pin.FromURL && p.Dir != "" && !isInstalled:
+			steps = append(steps, "Remove the URL of "+p.Name+" from "+pin.where)
+		case !pin.FromURL && (pin.replaces(p) || (pin.reinstall && !pin.inList)):
 			steps = append(steps, "Remove "+p.Name+pin.Specifier+" from "+pin.where)
 		}
 	}
@@ -153,7 +191,8 @@ func (g *packageGraph) ownCopySteps(p *venv.Package) []string {
 		dependency := g.byName[r.Name]
 		return (dependency == nil && !r.Conditional) || (dependency != nil && !g.isPublic(dependency) && r.Name != p.Name)
 	}
-	if slices.ContainsFunc(g.requires[p.Name], needsOwn) {
+	// A private index may lack the dependencies, and a second index would learn the private name.
+	if strings.HasPrefix(target, privateIndex) || slices.ContainsFunc(g.requires[p.Name], needsOwn) {
 		return append(steps, line+" --no-deps", DependenciesAdvice)
 	}
 	return append(steps, line)
@@ -185,7 +224,10 @@ func (g *packageGraph) sourceOf(p *venv.Package) (steps []string, arguments stri
 		copied := filepath.Join(g.setup.lastDir, filepath.Base(source.File))
 		return []string{"Copy " + strconv.Quote(source.File) + " into the project"}, relative(copied)
 	case packagelist.IsPrivateBuild(p.Version): // public indexes reject such versions
-		return []string{"Find the URL of the index that has your build"}, "--extra-index-url URL " + textfmt.ShellWord(p.Name+"=="+p.Version)
+		return []string{"Find the URL of the index that has your build"}, privateIndex + textfmt.ShellWord(p.Name+"=="+p.Version)
+	case p.Origin == venv.Legacy: // before version 23.1, pip also installs source releases this way
+		return []string{"If you installed it from an index, add this line to setup:", packagelist.AcceptPrefix + " " + p.Name,
+			"Otherwise, copy its source code into the project, and install it with pip install -e"}, ""
 	}
 	return []string{"Copy its source code into the project, and install it with pip install -e"}, ""
 }

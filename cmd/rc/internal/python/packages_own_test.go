@@ -26,9 +26,13 @@ func TestSetupKeepsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
 		{text: "pandas>=2", want: "keep torch==2.5"},
 		{text: "pandas @ git+https://example.com/pandas", want: "keep torch==2.5"},
 		{setup: "pip install -qU pandas", want: "keep torch==2.5"},
-		{setup: "pip install -U pandas --extra-index-url https://example.com/simple", want: all},
+		{setup: "pip install -U pandas --extra-index-url https://example.com/simple", want: "keep numpy==2 always; keep pandas==1 always; keep torch==2.5"},
 		{setup: "pip install ./pandas", file: "pandas/setup.py", want: "keep torch==2.5"},
 		{file: "pins.txt", text: "pandas==2", variable: "pins.txt", want: "keep torch==2.5"},
+		{setup: "pip install -U pip -r requirements.txt", text: "pandas", want: "keep numpy==2 always; keep pandas==1 always; keep torch==2.5"},
+		{setup: "pip install -r requirements.txt -I torch", text: "numpy", want: "keep numpy==2 always; keep pandas==1"},
+		{setup: "pip install .", file: "setup.py", text: "setup(install_requires=['numpy>=1, <2', 'torch>=2'])", want: "keep pandas==1; keep torch==2.5"},
+		{setup: "pip install --group a", file: "pyproject.toml", text: "[dependency-groups]\na = ['pandas[x] == 2']", want: "keep torch==2.5"},
 		{setup: "uv sync"},
 		{off: true},
 	} {
@@ -88,10 +92,15 @@ func TestEveryOwnCopyIsListedWithTheLineThatInstallsIt(t *testing.T) {
 			address := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(l.Top), "/") + "/dist/six.whl"}
 			l.write(l.install("six 1")+"direct_url.json", `{"url": "`+address.String()+`"}`)
 		}, "own six==1", "uv pip install ./dist/six.whl"},
-		"directory":     {func(l *laptop) { l.installEditable("six 1", "lib/six") }, "own six==1", "uv pip install -e ./lib/six"},
-		"outside":       {func(l *laptop) { l.installEditable("six 1", "../six") }, "own six==1", "Move it into the project"},
-		"private build": {func(l *laptop) { l.install("six 1+lab1") }, "own six==1+lab1", "--extra-index-url URL"},
-		"egg":           {func(l *laptop) { l.write(l.site+"/six-1-py3.11.egg", "") }, "own six==1", "Copy its source code"},
+		"directory":     {func(l *laptop) { l.installEditable("six 1", "lib/six") }, "own six==1 directory", "uv pip install -e ./lib/six"},
+		"outside":       {func(l *laptop) { l.installEditable("six 1", "../six") }, "own six==1 directory", "Move it into the project"},
+		"private build": {func(l *laptop) { l.install("six 1+lab1") }, "own six==1+lab1", " --index-url URL six==1+lab1 --no-deps"},
+		"local repository": {func(l *laptop) {
+			l.write("lib/six/setup.py", "")
+			address := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(l.Top), "/") + "/lib/six"}
+			l.write(l.install("six 1")+"direct_url.json", `{"url": "`+address.String()+`", "vcs_info": {"vcs": "git", "commit_id": "0a1b"}}`)
+		}, "own six==1 0a1b directory", "uv pip install -e ./lib/six"},
+		"egg": {func(l *laptop) { l.write(l.site+"/six-1-py3.11.egg", "") }, "own six==1", "Copy its source code"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLaptop(t)
@@ -124,7 +133,8 @@ func TestADeclaredOwnCopyGetsNeitherAConstraintNorAWarning(t *testing.T) {
 		{setup: "uv pip install .", file: "pyproject.toml", text: "[project]\nname = 'app'\ndependencies = ['six']\n[tool.uv.sources]\nsix = {git = 'x'}", want: own},
 		{setup: "uv sync", file: "uv.lock", text: `name = "six"`, want: own},
 		{setup: "make install", want: own},
-		{setup: "pip install six\n# published: six"},
+		{setup: "pip install six\n# published: six", want: "keep six==1"},
+		{setup: "pip install six==2\n# published: six"},
 		{setup: "# uses the packages of the host"},
 	} {
 		l := newLaptop(t)
@@ -135,5 +145,40 @@ func TestADeclaredOwnCopyGetsNeitherAConstraintNorAWarning(t *testing.T) {
 		if got := linesOf(plan, packagelist.Own, packagelist.Kept); got != c.want || plan.Warnings != nil {
 			t.Errorf("%+v: got the lines %q and the warnings %q", c, got, plan.Warnings)
 		}
+	}
+}
+
+func TestAVersionWithoutAConstraintIsCompared(t *testing.T) {
+	l := newLaptop(t)
+	l.activateConda()
+	l.installWithConda("numpy", "numpy 2")
+	l.write(l.install("six 2.dev1+g0a1b")+"direct_url.json", fromGit)
+	l.Setup = "pip install numpy==1 six\n# published: six"
+	if got, want := linesOf(PlanPackages(l.Submission), packagelist.Kept, packagelist.Compared), "compare numpy==2; compare six==2.dev1"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestOnlyTheUsersDirectoryMustReplaceAURL(t *testing.T) {
+	for dir, want := range map[string]string{"lib/six": "own six==1 directory", ".venv/src/six": "own six==1"} {
+		l := newLaptop(t)
+		l.installEditable("six 1", dir)
+		l.write("requirements.txt", "six @ git+https://example.com/upstream")
+		plan := PlanPackages(l.Submission)
+		if got := linesOf(plan, packagelist.Own); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		if steps := plan.Installed[0].Steps; dir == "lib/six" && steps[0] != "Remove the URL of six from requirements.txt" {
+			t.Errorf("got the steps %q", steps)
+		}
+	}
+}
+
+func TestAPackageOfOldPipMayBeThePublishedOne(t *testing.T) {
+	l := newLaptop(t)
+	l.write(l.site+"/six-1-py3.11.egg-info/PKG-INFO", "Name: six\nVersion: 1\n")
+	l.write("requirements.txt", "six")
+	if got := fmt.Sprint(PlanPackages(l.Submission).Warnings); !strings.Contains(got, "cannot tell") || !strings.Contains(got, "# published: six") {
+		t.Errorf("got the warnings %s", got)
 	}
 }

@@ -26,6 +26,10 @@ var (
 	relativePath = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?:\b(?:editable|directory|path|url) = "|- +(?:-e|--editable) +)([^":\n]+)`)
 	})
+	// versionedRequirement matches a name with a version specifier, anywhere in a text.
+	versionedRequirement = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`\w[\w.-]*(?:\[[\w, -]*\])?(?:[ ,]*(?:[=!~<>]=|[<>]) *\d[\w.*+!]*)+`)
+	})
 	// valueOptions are the options of pip and uv whose value could be mistaken for a package.
 	valueOptions = []string{"-r", "--requirement", "--requirements", "-c", "--constraint", "--constraints", "-e", "--editable",
 		"-i", "--index-url", "--extra-index-url", "--index", "--default-index", "-f", "--find-links", "--torch-backend",
@@ -43,18 +47,20 @@ var (
 
 // setupContents is what a setup and its files install.
 type setupContents struct {
-	named   []venv.Requirement
-	pins    []setupPin
-	conda   []condaSpec
-	paths   map[string]pathInstall // by resolved directory
-	members map[string]bool        // the names that uv takes from its workspace
-	manager string                 // a tool that controls the whole environment, such as "uv sync"
-	source  string                 // the first setting that selects an index, for PackagePlan.CompareOnly
-	lastDir string                 // where a line at the end of the setup would run
+	named      []venv.Requirement
+	pins       []setupPin
+	likelyPins []venv.Requirement // from files that rc does not parse
+	conda      []condaSpec
+	paths      map[string]pathInstall // by resolved directory
+	members    map[string]bool        // the names that uv takes from its workspace
+	manager    string                 // a tool that controls the whole environment, such as "uv sync"
+	source     string                 // the first setting that selects an index, for PackagePlan.CompareOnly
+	lastDir    string                 // where a line at the end of the setup would run
 
 	project   string
 	step      int  // counts the commands
 	reinstall bool // the current command replaces installed packages
+	inList    bool // a requirements file is being read
 	visited   map[string]bool
 }
 
@@ -62,7 +68,8 @@ type setupContents struct {
 type setupPin struct {
 	venv.Requirement
 	where     string // "setup" or the name of a file
-	reinstall bool
+	reinstall bool   // its command has an option such as -U
+	inList    bool   // it is from a requirements file
 }
 
 // pathInstall is an installation from a directory.
@@ -253,6 +260,7 @@ func (c *setupContents) readArguments(args []string, dir, base, where string, in
 		case option == "-e" || option == "--editable":
 			c.readEditable(value, dir, where)
 		case option == "--group":
+			c.readLikelyPins(c.locate(dir, pyprojectFile))
 			c.readLoosely(c.locate(dir, pyprojectFile))
 		default:
 			c.noteSetting(where, option, value)
@@ -271,6 +279,8 @@ func (c *setupContents) readRequirements(file, dir string, installs bool) {
 		c.readDependencies(filepath.Dir(file), nil)
 		return
 	}
+	defer func(outer bool) { c.inList = outer }(c.inList)
+	c.inList = true
 	for line := range strings.Lines(withoutComments(c.textOnce(file))) {
 		line = strings.TrimSpace(line)
 		option, value, _ := strings.Cut(line, " ")
@@ -326,7 +336,7 @@ func (c *setupContents) readTarget(target, dir, where string, installs bool) {
 	if installs {
 		c.named = append(c.named, r)
 	}
-	c.pins = append(c.pins, setupPin{Requirement: r, where: where, reinstall: c.reinstall && installs})
+	c.pins = append(c.pins, setupPin{Requirement: r, where: where, reinstall: c.reinstall && installs, inList: c.inList})
 }
 
 func isProject(dir string) bool {
@@ -349,6 +359,7 @@ func (c *setupContents) readDependencies(dir string, extras []string) {
 	declared := localPyproject(dir).Project
 	if declared == nil || len(declared.Dependencies)+len(declared.Extras) == 0 { // they are dynamic, or in another format
 		for _, name := range []string{pyprojectFile, setupFile, "setup.cfg"} {
+			c.readLikelyPins(filepath.Join(dir, name))
 			c.readLoosely(filepath.Join(dir, name))
 		}
 		return
@@ -419,6 +430,15 @@ func (c *setupContents) readLoosely(file string) {
 		c.mention(line)
 		if m := relativePath().FindStringSubmatch(line); m != nil && isProject(c.locate(dir, m[1])) {
 			c.installProject(c.locate(dir, m[1]), pathInstall{})
+		}
+	}
+}
+
+// readLikelyPins finds the versions that a file such as setup.py may require.
+func (c *setupContents) readLikelyPins(file string) {
+	for _, text := range versionedRequirement().FindAllString(withoutComments(localText(filepath.Split(file))), -1) {
+		if r, ok := venv.ParseRequirement(text); ok {
+			c.likelyPins = append(c.likelyPins, r)
 		}
 	}
 }

@@ -41,7 +41,7 @@ type Package struct {
 	Name     string // normalized
 	Version  string // including any local suffix; "" if unknown
 	Origin   Origin
-	Dir      string // the source of a package that was installed from a directory
+	Dir      string // the source of a package that was installed from a directory or a local repository
 	Requires []Requirement
 	Modules  []string // from top_level.txt, which only setuptools writes
 	// CondaName and CondaVersion identify the conda package that contains this one, if it is known.
@@ -174,13 +174,14 @@ func (p *Package) readOrigin() error {
 		Dir          *struct {
 			Editable bool `json:"editable"`
 		} `json:"dir_info"`
+		VCS *struct{} `json:"vcs_info"`
 	}
 	if err != nil || json.Unmarshal([]byte(text), &direct) != nil || direct.URL == "" {
 		return errors.New("cannot read direct_url.json")
 	}
-	if dir := pathOf(direct.URL); dir != "" && direct.Dir != nil {
+	if dir := pathOf(direct.URL); dir != "" && (direct.Dir != nil || direct.VCS != nil) {
 		p.Dir = filepath.Join(dir, direct.Subdirectory)
-		if direct.Dir.Editable {
+		if direct.Dir != nil && direct.Dir.Editable {
 			p.Origin = Editable
 		}
 	}

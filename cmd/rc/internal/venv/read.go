@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"rcd/internal/condameta"
 )
 
 // Environment is the contents of a virtual or conda environment.
@@ -34,7 +36,7 @@ func Read(dir string) Environment {
 		env.Warnings = append(env.Warnings, fmt.Sprintf("cannot list the local packages: %v", err))
 	}
 	byName := map[string]*Package{}
-	owners, isConda := condaOwners(dir, site), IsConda(dir)
+	owners, isConda := condameta.Owners(dir, site), IsConda(dir)
 	buffer := make([]byte, 4096)
 	for _, entry := range entries {
 		p := readPackage(filepath.Join(site, entry.Name()), buffer)
@@ -113,9 +115,9 @@ func PythonVersion(dir string) string {
 		return ""
 	}
 	config, _ := readSmall(filepath.Join(dir, configFile)) // conda has no such file
-	for _, c := range condaPackages(dir) {
-		if c.name == "python" {
-			config = "version = " + c.version
+	for _, c := range condameta.Packages(dir) {
+		if c.Name == "python" {
+			config = "version = " + c.Version
 		}
 	}
 	if m := regexp.MustCompile(`(?mi)^\s*version(?:_info)?\s*=\s*["']?(3\.\d+)`).FindStringSubmatch(config); m != nil {

@@ -15,7 +15,8 @@ type Source struct {
 	Commit string // if the source is a Git or Mercurial repository
 }
 
-// Source returns the zero value for a package from an index or a directory.
+// Source returns the zero value for a package from an index or a directory. For a repository on
+// this machine, it returns only the commit.
 func (p *Package) Source() Source {
 	var record struct {
 		URL          string `json:"url"`
@@ -25,25 +26,29 @@ func (p *Package) Source() Source {
 			Commit string `json:"commit_id"`
 		} `json:"vcs_info"`
 	}
-	if p.Origin != Direct || p.Dir != "" {
+	if p.Origin != Direct {
 		return Source{}
 	}
 	text, _ := readSmall(filepath.Join(p.record, "direct_url.json")) // Read reports damage
 	if json.Unmarshal([]byte(text), &record) != nil {
 		return Source{}
 	}
-	if file := pathOf(record.URL); file != "" && record.VCS.Name == "" {
+	var s Source
+	if strings.Trim(record.VCS.Commit, "0123456789abcdef") == "" {
+		s.Commit = record.VCS.Commit
+	}
+	if p.Dir != "" {
+		return s
+	}
+	if file := pathOf(record.URL); file != "" {
 		return Source{File: filepath.FromSlash(file)}
 	}
-	s := Source{URL: withoutCredentials(record.URL)}
+	s.URL = withoutCredentials(record.URL)
 	if record.VCS.Name != "" {
 		s.URL = record.VCS.Name + "+" + s.URL + "@" + cmp.Or(record.VCS.Commit, "HEAD")
 	}
 	if record.Subdirectory != "" {
 		s.URL += "#subdirectory=" + record.Subdirectory
-	}
-	if strings.Trim(record.VCS.Commit, "0123456789abcdef") == "" {
-		s.Commit = record.VCS.Commit
 	}
 	return s
 }
