@@ -262,7 +262,7 @@ func (c *setupContents) readArguments(args []string, dir, base, where string, in
 		case option == "--group":
 			c.readLikelyPins(c.locate(dir, pyprojectFile))
 			c.readLoosely(c.locate(dir, pyprojectFile))
-		default:
+		case option != "-I": // which noteSetting would take for -i
 			c.noteSetting(where, option, value)
 		}
 	}
