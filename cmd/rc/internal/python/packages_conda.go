@@ -54,7 +54,7 @@ func (g *packageGraph) condaVersions(compared packagelist.List) (list packagelis
 		case p.Origin != venv.Conda || pin.Check() != nil:
 			list = append(list, line, packagelist.Package{Role: packagelist.Kept, Name: line.Name, Version: line.Version})
 		case !slices.Contains(list, pin): // a conda package can contain several of Python's
-			list = append(list, pin)
+			list = append(list, line, pin)
 			// If the setup does not ask conda for the package, pip may install it. Other packages get
 			// no constraint, because pip would replace a conda build that spells its version differently.
 			isSameOnIndex := packagelist.Normalize(p.CondaName) == p.Name && p.CondaVersion == p.Version
