@@ -85,7 +85,7 @@ var syntax = sync.OnceValue(func() stepSyntax {
 	const (
 		quoted  = `'[^']*'|\\'`
 		word    = `(?:[\pL\p{Nd}_+=.,:/@%~-]|` + quoted + `)+`
-		program = `(?:rc|rm|mv|mkdir|echo|printf|git|diff)`
+		program = `(?:rc|rm|mv|mkdir|echo|printf|git|diff|tar)`
 		simple  = program + `(?: >>| ` + word + `)+`
 	)
 	return stepSyntax{

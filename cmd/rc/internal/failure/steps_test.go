@@ -17,6 +17,7 @@ func TestOnlyCompleteCommandsAreCommands(t *testing.T) {
 		"rc fetch j-1 && rc fetch j-2":        true,
 		`rc fetch j-1 'it'\''s: a NAME, too'`: true,
 		`printf '%s\n' a b >> .rcignore`:      true,
+		"tar -rf a.tar out && rc fetch j-1":   true,
 		"rc fetch ID":                         false,
 		"rc cp j-1:PATH .":                    false,
 		"rc wait j-1. Then try again":         false,
