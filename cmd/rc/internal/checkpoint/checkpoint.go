@@ -18,8 +18,8 @@ import (
 const SmallFile = 10 << 20
 
 var modelExtensions = []string{
-	".bin", ".ckpt", ".distcp", ".gguf", ".h5", ".joblib", ".keras", ".msgpack", ".onnx", ".pkl",
-	".pt", ".pth", ".safetensors",
+	".bin", ".ckpt", ".distcp", ".gguf", ".h5", ".joblib", ".keras", ".msgpack", ".onnx", ".pickle",
+	".pkl", ".pt", ".pth", ".safetensors",
 }
 
 // Keep these lists short, because the two kinds of mistake differ in cost. An unrecognized report

@@ -10,6 +10,7 @@ func TestFilesThatAModelNeedsAreNeverReports(t *testing.T) {
 		weights, report bool
 	}{
 		{"out/model.pt", 1, true, false},
+		{"out/pipeline.pickle", 1, true, false},
 		{"out/MODEL.SafeTensors", 1, true, false},
 		{"out/epoch=3-val_loss=0.12.ckpt", 1, true, false},
 		{"out/best_loss.npz", large, true, false},

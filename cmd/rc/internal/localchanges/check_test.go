@@ -85,6 +85,8 @@ func TestOnlyChangesToTheDataCount(t *testing.T) {
 		{"mkdir a/.ssh; touch a/.ssh/id_rsa .x.rc-part .rc-unfetched; mkfifo pipe", "here", "0 0 "},
 		{"mkdir -p .cache/x a/__pycache__ new; touch .cache/x/y a/__pycache__/m.pyc new/labels.cache z/cache-1f.arrow a/x.lock", "here", "0 0 "},
 		{"mkdir hub; touch hub/CACHEDIR.TAG hub/blob", "here", "0 0 "},
+		{"mkdir cache; touch cache/features.npy cached_train_bert_128 z/train_cache.pkl", "here", "0 0 "},
+		{"touch z/cachet.jpg", "here", "1 0 z/cachet.jpg"},
 		{"touch z/data-1f.arrow", "here", "1 0 z/data-1f.arrow"},
 		{"rm -r *; touch .gitkeep", "here", "0 0 "}, // like deleting the directory to save space
 	} {
@@ -109,8 +111,9 @@ func TestUploadedDesktopMetadataCountsButUploadedCachesDoNot(t *testing.T) {
 		"rm .DS_Store":             "",
 		"printf dog >labels.cache": "",
 		"rm labels.cache":          "",
+		"printf dog >cached.npy":   "cached.npy",
 	} {
-		d := uploaded(t, "thumbs.db", "a/._x", ".DS_Store", "labels.cache")
+		d := uploaded(t, "thumbs.db", "a/._x", ".DS_Store", "labels.cache", "cached.npy")
 		script(t, d.Dir, edit)
 		if found := check(t, d); found.Example != want {
 			t.Errorf("%s: got %+v, want %q", edit, found, want)

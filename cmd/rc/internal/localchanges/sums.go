@@ -66,7 +66,7 @@ func (d Data) SaveSums(ctx context.Context) error {
 		if r == nil {
 			return durable.WriteFile(s.uploadedFile, s.used, 0o600)
 		}
-		if r.Local.Kind == manifest.File && !isCache(string(r.Name)) {
+		if r.Local.Kind == manifest.File && !IsCache(string(r.Name)) {
 			_, _ = s.of(ctx, worktree.Entry{Path: string(r.Name), Stamp: worktree.Stamp{Size: r.Local.Size, Modified: r.Local.Modified, Changed: r.Changed}})
 		}
 	}

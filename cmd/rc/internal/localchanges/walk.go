@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,9 +20,9 @@ import (
 // cacheTag marks its directory as a cache; see https://bford.info/cachedir.
 const cacheTag = "CACHEDIR.TAG"
 
-// isCache reports whether a relative path is, or is inside, something that programs leave beside
+// IsCache reports whether a relative path is, or is inside, something that programs leave beside
 // the data that they read: a cache, a lock, or an editor's or file manager's state.
-func isCache(name string) bool {
+func IsCache(name string) bool {
 	for part := range strings.SplitSeq(name, "/") {
 		switch extension := path.Ext(part); {
 		case part == "__pycache__", part == ".ipynb_checkpoints", part == ".locks":
@@ -36,6 +37,10 @@ func isCache(name string) bool {
 	}
 	return filename.IsFinderSettings(name)
 }
+
+// cacheWord matches names such as cached_train_bert_128 and cache/features.npy. It is a weaker sign
+// than IsCache, so it excuses only a new file, of which a job cannot read an outdated version.
+var cacheWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)(^|\PL)cached?(\PL|$)`) })
 
 // ChangeTimes returns the ctime of each regular file below dir by relative path, for
 // manifest.Record.Changed.
