@@ -53,6 +53,25 @@ func TestAJobNeverGetsAModelThatAnUnfetchedJobReplaced(t *testing.T) {
 	u.says(2, "echo '!/out' >.rcignore; rc run --each n=1 echo {n}", id+" replaced")
 }
 
+func TestTrackedModelsAndPreparedTablesAreProtectedToo(t *testing.T) {
+	t.Parallel()
+	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
+	const eval = " cat models/model.pt"
+	const chain = "hold=$(rc hold --detach --ttl 1h --reason test); trap 'rc release $hold' EXIT; rc run --detach --after $(rc run --detach true) true"
+	u.must(writeTrainer + "; sh train.sh models committed; git add models")
+	u.must(chain) // pretrained weights do not stop a pipeline
+
+	id := u.finished("sh train.sh models new")
+	u.wants(u.says(2, "rc run"+eval, id+` replaced "models/model.pt"`+overwriteStep)+"; rc run"+eval, "new")
+	u.says(2, chain, `may replace "models/model.pt"`)
+
+	u.must("rc run sh -c 'mkdir -p data; echo old | tee data/train.csv data/train.cache'")
+	u.finished("sh -c 'echo new >data/train.cache'")
+	u.wants("rc run cat data/train.csv", "old")
+	id = u.finished("sh -c 'echo new >data/train.csv'")
+	u.wants("rc run "+u.says(2, "rc run true", id+` replaced "data/train.csv"`+fromStep)+" cat data/train.csv", "new")
+}
+
 func TestSweepsAndAdditionsAreNotRefused(t *testing.T) {
 	t.Parallel()
 	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
@@ -64,7 +83,7 @@ func TestSweepsAndAdditionsAreNotRefused(t *testing.T) {
 
 	// Each job of the loop finishes before the next one is submitted, and replaces an earlier model.
 	u.must("for run in a b c; do id=$(rc run --detach sh train.sh out/$run 2); rc wait $id; done")
-	u.wants(u.says(2, "rc run cat out/*/model.pt", overwriteStep)+"; rc run cat out/a/model.pt out/b/model.pt", "2\n2")
+	u.wants(u.says(2, "rc run cat out/*/model.pt", `"out/a/model.pt", [^;]*; other files were changed by j-\d+\n`+overwriteStep)+"; rc run cat out/a/model.pt out/b/model.pt", "2\n2")
 
 	// Prepared data does not stop a pipeline.
 	u.must("rm -r out; hold=$(rc hold --detach --ttl 1h --reason test); rc run --detach --after $(rc run --detach true) true; rc release $hold")

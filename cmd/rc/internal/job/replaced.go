@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
@@ -177,7 +176,7 @@ func (r *Tracker) findReplacement(ctx context.Context, u *upload, inputs []strin
 	case ctx.Err() != nil, failure.IsOverload(err):
 		return nil, cmp.Or(err, context.Cause(ctx))
 	case err != nil:
-		return &replacement{earlierJob: j, names: had, unlisted: err}, nil
+		return &replacement{earlierJob: j, names: u.everWritten(had), unlisted: err}, nil
 	case j.Changed == nil:
 		return nil, nil
 	}
@@ -287,7 +286,7 @@ func (r *Tracker) awaited(o client.SubmitOptions) []string {
 // checkAwaited records a change for each unfinished job in --after or --after-any that has the same
 // model files. Other generated files are usually prepared data, which a pipeline only reads.
 func (r *Tracker) checkAwaited(ctx context.Context, o client.SubmitOptions, u *upload) error {
-	models := slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool {
+	models := slices.DeleteFunc(u.everWritten(u.inputs()), func(name string) bool {
 		return !checkpoint.HasModelExtension(name) || u.generated[name].By.IsArray() // jobs do not write to a-12/
 	})
 	if len(models) == 0 {

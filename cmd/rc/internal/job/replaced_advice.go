@@ -34,8 +34,28 @@ func (r *Tracker) describeReplacements(o client.SubmitOptions, u *upload, found 
 		for i := range changes {
 			changes[i].choices = choices
 		}
+		shareText(changes, found, fresh)
 	}
 	return changes
+}
+
+// shareText gives one sentence to the changes of all fresh jobs that only need a fetch, because a
+// sweep can have dozens. changes and found are parallel.
+func shareText(changes []change, found, fresh []*replacement) {
+	var similar []int
+	var ids []string
+	for i, f := range found {
+		if slices.Contains(fresh, f) && !f.isUnfinished() && f.unlisted == nil && !f.aside {
+			similar, ids = append(similar, i), append(ids, f.ID)
+		}
+	}
+	if len(similar) < 2 {
+		return
+	}
+	text := changes[similar[0]].text + "; other files were changed by " + strings.Join(ids[1:], ", ")
+	for _, i := range similar {
+		changes[i].text = text
+	}
 }
 
 func (f *replacement) isUnfinished() bool { return f.state != nil && !client.Terminal(f.state) }

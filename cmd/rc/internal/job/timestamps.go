@@ -67,8 +67,8 @@ func (u *upload) editedSince(j *earlierJob, tree *worktree.Tree) (edited []*work
 	}
 	for i := range tree.Entries {
 		e := &tree.Entries[i]
-		_, generated := u.generated[e.Path]
-		if e.Mode.IsRegular() && !generated && !u.sentTo(j, e.Path) {
+		file, found := u.generated[e.Path]
+		if e.Mode.IsRegular() && (!found || file.Own) && !u.sentTo(j, e.Path) {
 			edited = append(edited, e)
 		}
 	}

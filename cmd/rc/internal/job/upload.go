@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/cmd/rc/internal/localchanges"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/worktree"
 )
@@ -47,9 +48,18 @@ func (r *Tracker) syncedUpload(tree *worktree.Tree) *upload {
 // inputs returns the generated files that a job may depend on, sorted.
 func (u *upload) inputs() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool {
-		// Every run of Weights & Biases replaces the link wandb/latest-run.
 		isReport := checkpoint.IsReport(name) && !checkpoint.IsDataset(name)
-		return isReport || slices.Contains(strings.Split(name, "/"), "wandb")
+		// Every run of Weights & Biases replaces the link wandb/latest-run.
+		return isReport || localchanges.IsCache(name) || slices.Contains(strings.Split(name, "/"), "wandb")
+	})
+}
+
+// everWritten returns those of names that some job has written. Only they justify a refusal without
+// a listing: most of the user's own files, such as pretrained weights, never change.
+func (u *upload) everWritten(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		file := u.generated[name]
+		return file.Own && file.By.ID == ""
 	})
 }
 

@@ -3,12 +3,15 @@ package mirror
 import (
 	"time"
 
+	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/internal/worktree"
 )
 
-// Generated describes a file or symlink of an upload that a fetch wrote.
+// Generated describes a file or symlink of an upload that a fetch wrote, or one of the user's own
+// that jobs commonly rewrite.
 type Generated struct {
-	By       Job
+	By       Job   // zero if no fetch has written the file
+	Own      bool  // tracked or created by the user, like a model that is committed to git
 	Modified int64 // of the local file, in Unix nanoseconds
 	Final    bool  // as in Output
 }
@@ -28,12 +31,19 @@ func (r *Record) HasUnfetched() bool {
 	return len(r.Aside) > 0
 }
 
-// GeneratedIn returns the generated files in a tree from List.
+// isModelOrData reports whether a file of the user's is of a kind that jobs produce for each other.
+func isModelOrData(name string) bool {
+	return checkpoint.HasModelExtension(name) || checkpoint.IsDataset(name)
+}
+
+// GeneratedIn returns the generated files in a tree from List, and the user's own models and data.
 func (r *Record) GeneratedIn(tree *worktree.Tree) map[string]Generated {
 	all := map[string]Generated{}
 	for _, e := range tree.Entries {
-		if !e.Mode.IsDir() && r.IsOutput(e) {
-			all[e.Path] = Generated{By: r.Outputs[e.Path].By, Modified: e.Modified, Final: r.Outputs[e.Path].Final}
+		own := !r.IsOutput(e)
+		if !e.Mode.IsDir() && (!own || isModelOrData(e.Path)) {
+			o := r.Outputs[e.Path]
+			all[e.Path] = Generated{By: o.By, Own: own, Modified: e.Modified, Final: o.Final}
 		}
 	}
 	return all
@@ -43,8 +53,8 @@ func (r *Record) GeneratedIn(tree *worktree.Tree) map[string]Generated {
 func (r *Record) GeneratedInBundle(bundle string) map[string]Generated {
 	all := map[string]Generated{}
 	for name, o := range r.Outputs {
-		if !o.Code && r.WasGiven(bundle, name, o.Contents) {
-			all[name] = Generated{By: o.By, Modified: o.Modified, Final: o.Final}
+		if (!o.Code || isModelOrData(name)) && r.WasGiven(bundle, name, o.Contents) {
+			all[name] = Generated{By: o.By, Own: o.Code, Modified: o.Modified, Final: o.Final}
 		}
 	}
 	return all
