@@ -186,7 +186,7 @@ func TestTheHostIsAskedOnceAboutUnknownWeights(t *testing.T) {
 			}
 			return []filecopy.OfferedFile{{Path: "final/model.pt", Size: 3}}, nil
 		})
-		if asked != step.asked || pathsOf(found.Replaced) != step.replaced || found.Err != nil || (found.Warning != "") != step.isDown {
+		if asked != step.asked || pathsOf(found.Replaced) != step.replaced || found.Err != nil || (found.Unread != nil) != step.isDown {
 			t.Errorf("%+v: asked for %q, and got %+v", step, asked, found)
 		}
 	}

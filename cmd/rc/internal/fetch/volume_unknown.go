@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -45,7 +46,10 @@ func (c outputDir) lookUp(local []worktree.Entry, list localchanges.VolumeLister
 	began := time.Now()
 	listed, err := list(names)
 	if err != nil {
-		return err
+		// The name and time let the user ignore this error without ignoring the next change.
+		newest := slices.MaxFunc(local, func(a, b worktree.Entry) int { return cmp.Compare(a.Changed, b.Changed) })
+		written := time.Unix(0, max(newest.Changed, newest.Modified)).Format(time.DateTime)
+		return fmt.Errorf("your %q from %s may replace a file on the host: %w", newest.Path, written, err)
 	}
 	onHost := map[string]filecopy.OfferedFile{}
 	for _, f := range listed {
