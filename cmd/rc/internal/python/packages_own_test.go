@@ -33,6 +33,7 @@ func TestSetupKeepsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
 		{setup: "pip install -r requirements.txt -I torch", text: "numpy", want: "keep numpy==2 always; keep pandas==1"},
 		{setup: "pip install .", file: "setup.py", text: "setup(install_requires=['numpy>=1, <2', 'torch>=2'])", want: "keep pandas==1; keep torch==2.5"},
 		{setup: "pip install --group a", file: "pyproject.toml", text: "[dependency-groups]\na = ['pandas[x] == 2']", want: "keep torch==2.5"},
+		{setup: "pip install .", file: "pyproject.toml", text: "[build-system]\nrequires = ['a[b]',\n'numpy==1']", want: all},
 		{setup: "uv sync"},
 		{off: true},
 	} {

@@ -30,6 +30,10 @@ var (
 	versionedRequirement = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`\w[\w.-]*(?:\[[\w, -]*\])?(?:[ ,]*(?:[=!~<>]=|[<>]) *\d[\w.*+!]*)+`)
 	})
+	// buildRequirements matches the list of an isolated build in pyproject.toml, setup.py or setup.cfg.
+	buildRequirements = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`\b(?:setup_)?requires *= *(?:\[(?:"[^"]*"|'[^']*'|[^\]"'])*\]|.*(?:\n[ \t]+\w[\w.-]* *[=!~<>][=\d].*)*)`)
+	})
 	// valueOptions are the options of pip and uv whose value could be mistaken for a package.
 	valueOptions = []string{"-r", "--requirement", "--requirements", "-c", "--constraint", "--constraints", "-e", "--editable",
 		"-i", "--index-url", "--extra-index-url", "--index", "--default-index", "-f", "--find-links", "--torch-backend",
@@ -434,9 +438,10 @@ func (c *setupContents) readLoosely(file string) {
 	}
 }
 
-// readLikelyPins finds the versions that a file such as setup.py may require.
+// readLikelyPins finds the versions that a file such as setup.py may require, except for its build.
 func (c *setupContents) readLikelyPins(file string) {
-	for _, text := range versionedRequirement().FindAllString(withoutComments(localText(filepath.Split(file))), -1) {
+	contents := buildRequirements().ReplaceAllString(withoutComments(localText(filepath.Split(file))), "")
+	for _, text := range versionedRequirement().FindAllString(contents, -1) {
 		if r, ok := venv.ParseRequirement(text); ok {
 			c.likelyPins = append(c.likelyPins, r)
 		}
