@@ -30,6 +30,9 @@ func TestAJobNeverGetsAModelThatAnUnfetchedJobReplaced(t *testing.T) {
 	id := u.finished("--request-id once sh train.sh out new")
 	u.wants("rc run --detach --request-id once sh train.sh out new", id)
 	u.wants("rc run "+u.says(2, "rc run"+eval, id+` replaced "out/model.pt", and`+fromStep)+eval+";"+eval, "new\nold")
+	if first := u.says(2, "rc run -o json"+eval, `"command": *"([^"]*)`); !strings.HasPrefix(first, "tar ") {
+		t.Errorf("the first command is %q, not the backup", first)
+	}
 	u.wants(u.says(2, "rc run"+eval, overwriteStep)+"; rc run"+eval, "new")
 
 	// A failed job cannot be a source.
@@ -112,7 +115,7 @@ func TestASyncedJobNeverGetsAReplacedModel(t *testing.T) {
 	u.must("mkdir project")
 	u.home += "/project"
 	const eval = "rc run --sync . cat out/model.pt"
-	u.must(writeTrainer + "; rc run --sync . --fetch sh train.sh out old")
+	u.must(writeTrainer + "; rc run --sync . --fetch sh train.sh out old; git init -q; git add out/model.pt")
 	hold := u.must("rc hold --detach --ttl 1h --reason test")
 	id := u.must("rc run --detach --sync . sh -c 'sh train.sh out new; false'")
 	u.says(1, "rc sbatch --gpus 1 --sync . --dependency afterany:"+strings.TrimPrefix(id, "j-")+" --wrap true", id+" may replace")

@@ -9,12 +9,12 @@ import (
 	"rcd/internal/worktree"
 )
 
-// FetchedFiles returns the untracked files of a tree that a fetch wrote. It reads the ledger, so it
-// also works in a project that does not use --mirror.
+// FetchedFiles returns the files of a tree that a fetch wrote, except for tracked code. It reads the
+// ledger, so it also works in a project that does not use --mirror.
 func FetchedFiles(tree *worktree.Tree) map[string]mirror.Generated {
 	ledger, fetched := newLedger(), map[string]mirror.Generated{}
 	for _, e := range tree.Entries {
-		if e.Mode.IsDir() || e.Tracked {
+		if e.Mode.IsDir() || (e.Tracked && !mirror.IsModelOrData(e.Path)) {
 			continue
 		}
 		last := ledger.get(filepath.Join(tree.Dir, filepath.FromSlash(e.Path)))

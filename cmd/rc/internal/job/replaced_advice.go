@@ -115,7 +115,12 @@ func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replace
 	if slices.ContainsFunc(found, func(f *replacement) bool { return f.unlisted != nil }) {
 		jobs += " once the host responds"
 	}
-	first := fmt.Sprintf("Back up your copy, then fetch %s: %s && %s", jobs, r.backupCommand(u, found), fetch)
+	choices := []string{fmt.Sprintf("Back up your copy, then fetch %s: %s && %s", jobs, r.backupCommand(u, found), fetch)}
+	if r.again != nil && r.Files == "" { // a fetch would not change the rerun's files
+		choices[0] += " && rc again " + r.again.ID + " --mirror"
+	} else {
+		choices = append(choices, fmt.Sprintf("Fetch %s, %s: %s", jobs, effect, fetch))
+	}
 	if r.again != nil { // its --from replaces the earlier values
 		ids = slices.Concat(r.again.sources, ids)
 	}
@@ -126,20 +131,10 @@ func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replace
 		if r.Tool {
 			option = strings.Join(ids, ", ") + ` to the "from" argument`
 		}
-		first = fmt.Sprintf("Use the results of %s, and keep your copy: add %s", jobs, option)
+		// The backup stays ahead of the plain fetch, because a program may run the first choice with a command.
+		choices = slices.Insert(choices, 0, fmt.Sprintf("Use the results of %s, and keep your copy: add %s", jobs, option))
 	}
-	if r.again != nil && r.Files == "" { // a fetch would not change the rerun's files
-		return r.rerunChoices(inherits, first, jobs, fetch)
-	}
-	return []string{first, fmt.Sprintf("Fetch %s, %s: %s", jobs, effect, fetch)}
-}
-
-// rerunChoices is choicesFor for a rerun that has the files of the earlier job.
-func (r *Tracker) rerunChoices(inherits bool, first, jobs, fetch string) []string {
-	if !inherits {
-		return []string{first + " && rc again " + r.again.ID + " --mirror"}
-	}
-	return []string{first, fmt.Sprintf("Fetch %s, overwriting your older copy, and rerun with it: %s && rc again %s --mirror", jobs, fetch, r.again.ID)}
+	return choices
 }
 
 // backupCommand returns a command that archives the outdated files where no job receives them. It

@@ -31,8 +31,8 @@ func (r *Record) HasUnfetched() bool {
 	return len(r.Aside) > 0
 }
 
-// isModelOrData reports whether a file of the user's is of a kind that jobs produce for each other.
-func isModelOrData(name string) bool {
+// IsModelOrData reports whether a file of the user's is of a kind that jobs produce for each other.
+func IsModelOrData(name string) bool {
 	return checkpoint.HasModelExtension(name) || checkpoint.IsDataset(name)
 }
 
@@ -41,7 +41,7 @@ func (r *Record) GeneratedIn(tree *worktree.Tree) map[string]Generated {
 	all := map[string]Generated{}
 	for _, e := range tree.Entries {
 		own := !r.IsOutput(e)
-		if !e.Mode.IsDir() && (!own || isModelOrData(e.Path)) {
+		if !e.Mode.IsDir() && (!own || IsModelOrData(e.Path)) {
 			o := r.Outputs[e.Path]
 			all[e.Path] = Generated{By: o.By, Own: own, Modified: e.Modified, Final: o.Final}
 		}
@@ -53,7 +53,7 @@ func (r *Record) GeneratedIn(tree *worktree.Tree) map[string]Generated {
 func (r *Record) GeneratedInBundle(bundle string) map[string]Generated {
 	all := map[string]Generated{}
 	for name, o := range r.Outputs {
-		if (!o.Code || isModelOrData(name)) && r.WasGiven(bundle, name, o.Contents) {
+		if (!o.Code || IsModelOrData(name)) && r.WasGiven(bundle, name, o.Contents) {
 			all[name] = Generated{By: o.By, Own: o.Code, Modified: o.Modified, Final: o.Final}
 		}
 	}
