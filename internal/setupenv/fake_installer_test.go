@@ -42,7 +42,8 @@ func fakeInstaller(args []string) error {
 		return errors.New(text)
 	}
 	env := os.Getenv("RC_ENV")
-	if name := args[len(args)-1]; slices.Contains(args, "uninstall") {
+	if slices.Contains(args, "uninstall") {
+		name := args[len(args)-1]
 		return errors.Join(os.RemoveAll(filepath.Join(env, fakeSite, name+".dist-info")), os.RemoveAll(filepath.Join(env, "has", name)))
 	}
 	var wanted []string

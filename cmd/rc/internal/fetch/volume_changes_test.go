@@ -181,7 +181,8 @@ func TestTheHostIsAskedOnceAboutUnknownWeights(t *testing.T) {
 		v.edit(step.script)
 		asked := ""
 		found := CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, func(names []string) ([]filecopy.OfferedFile, error) {
-			if asked = strings.Join(names, " "); step.isDown {
+			asked = strings.Join(names, " ")
+			if step.isDown {
 				return nil, os.ErrDeadlineExceeded
 			}
 			return []filecopy.OfferedFile{{Path: "final/model.pt", Size: 3}}, nil

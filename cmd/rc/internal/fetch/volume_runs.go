@@ -78,7 +78,8 @@ func (t *volumeTransfer) rememberRuns(listed []files.File, deleted map[string]li
 
 // rememberUpload updates record.Listed for a local file that rc has uploaded.
 func (c outputDir) rememberUpload(name string, e filecopy.VolumeEntry) {
-	if now := time.Now(); e.IsFile() && checkpoint.IsWeights(name, e.Size) {
+	if e.IsFile() && checkpoint.IsWeights(name, e.Size) {
+		now := time.Now()
 		c.ledger.put(weightsKey(c.dir, name), record{Size: e.Size, At: now, Listed: listedFile{Dir: c.volume, Modified: e.Modified, Up: 1, Seen: now}})
 	}
 }

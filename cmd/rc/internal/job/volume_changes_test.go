@@ -37,7 +37,8 @@ func TestTheFirstChoiceForADataVolumeDiscardsNothing(t *testing.T) {
 			t.Errorf("%+v: got %+v, want %q first", c.found, steps, c.want)
 		}
 		for _, step := range steps[1:] {
-			if step.Command == "" || !strings.Contains(step.Label, "discard") && !strings.HasPrefix(step.Label, "Back up") {
+			explained := strings.Contains(step.Label, "discard") || strings.HasPrefix(step.Label, "Back up")
+			if step.Command == "" || !explained {
 				t.Errorf("%+v: %+v has no command, or does not say what it discards", c.found, step)
 			}
 		}
