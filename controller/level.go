@@ -77,8 +77,9 @@ func (c *Controller) checkCommand(cmd []byte, levelOf func(body any) uint32) (co
 
 const (
 	// settleWithin is how long the first agents of a new cluster wait for the reports of all controllers,
-	// which send one at least each contactEvery. settleEvery is the pause between two attempts.
-	settleWithin = contactEvery + contactEvery/2
+	// which send one at least each contactEvery. It leaves room for a busy machine, and is used up only
+	// if a controller has failed. settleEvery is the pause between two attempts.
+	settleWithin = 5 * contactEvery
 	settleEvery  = 10 * time.Millisecond
 )
 

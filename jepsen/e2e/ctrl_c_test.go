@@ -85,6 +85,7 @@ func TestCtrlCInterruptsTheProgram(t *testing.T) {
 	c.waitJob(id, "running")
 	c.MustRC("kill", id)
 	c.waitJob(id, "killed")
+	d.runRecipe("rm saved0 saved1") // the unfetched jobs below write them again
 
 	d.write("run.sh", "RC_CONFIG=none "+bin.RC+" exec $RC_JOB_ID -- /usr/bin/python3 $PWD/train.py 0; echo next step")
 	hold := c.submit("hold", "--detach", "--ttl", "1h", "--reason", "test")

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -53,7 +54,8 @@ func (e *Each) FindUnused(texts []string, dir string) *Unused {
 		return nil
 	}
 	for word := range strings.FieldsSeq(all) {
-		search(script.Call{File: word}.Head(".", nil))
+		search(script.Call{File: word}.Head(cmp.Or(dir, "."), nil))
+		search(script.Call{File: word}.Head(".", nil)) // rc may run in a subdirectory of dir
 	}
 	searchSources(dir, search)
 	return unused

@@ -1,6 +1,7 @@
 package array
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,6 +43,17 @@ func TestAParameterIsUnusedIfJobsDifferOnlyInIt(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+func TestAScriptWithoutAnExtensionIsSearchedInTheSentDirectory(t *testing.T) {
+	var e Each
+	dir := t.TempDir()
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "train"), []byte("echo $RC_EACH_SEED"), 0o600), e.AddList("seed", "1,2")); err != nil {
+		t.Fatal(err)
+	}
+	if unused := e.FindUnused([]string{"sh", "train"}, dir); unused != nil {
+		t.Errorf("%v is unused, although the script reads it", unused.Names)
 	}
 }
 

@@ -431,6 +431,7 @@ func (r *submission) runLine() string {
 	number("--retries", r.retries, 1)
 	if r.array.indexes != nil {
 		flag("--each", runner.TaskAxis+"="+indexRanges(r.array.indexes))
+		flag("--env", "SLURM_ARRAY_TASK_ID={"+runner.TaskAxis+"}")
 	}
 	number("--at-once", r.array.atOnce, 1)
 	flag("--after", strings.Join(r.after, ","))
