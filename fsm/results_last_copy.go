@@ -193,7 +193,9 @@ func (v *View) IsLastCopy(j *model.Job, id string) bool {
 	case isFetched(w, id):
 		return false
 	case saved || hasBundle(w.SavedRest(), id):
-		superseded := j.State == model.JobSucceeded && (onHost || w.Current())
+		// The final results replace a save only if it has no files outside the --results paths.
+		replacedByFinal := w.Current() && w.SavedRest() == nil
+		superseded := j.State == model.JobSucceeded && (onHost || replacedByFinal)
 		return !superseded
 	}
 	return !onHost

@@ -160,6 +160,16 @@ func TestTheLastSaveIsALastCopyUnlessItsJobSucceeds(t *testing.T) {
 	}
 }
 
+func TestASaveWithFilesThatTheFinalResultsLackOutlivesItsHost(t *testing.T) {
+	l := hostsThatServe(t, "a")
+	j := l.run(l.queued(withOut(synced())))
+	l.ok(restOfSave(stored(j, "2"), l.savePaths(j, "1", 1)))
+	l.many(exited(j, "i1", 0), stored(j, "3"))
+	l.switchOff("a")
+	l.ok(&command.DeviceRetire{Host: "a"})
+	l.wantRetainedResults("3!2!1!")
+}
+
 func TestPrunesTakeTheRowsWithResultsLast(t *testing.T) {
 	l := workHosts(t, "a")
 	l.lastCopy("1") // does not count toward the limits
