@@ -20,7 +20,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		Command: j.Command, Env: maps.Clone(j.Env), Secrets: j.Secrets, Cwd: j.Cwd, ClientCwd: j.ClientCwd, ClientVenv: j.ClientVenv,
 		Stdio: j.Stdio.String(), Files: j.Files, Image: j.Image, Mounts: j.Mounts, Entrypoint: j.EntrypointOption(), Pull: string(j.Pull),
 		DeviceID: j.Pinned, Selector: model.WithoutProtocol(j.Selector), Count: int(j.Count), Hosts: int(j.Hosts),
-		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs),
+		NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: int(j.CPUs), VRAMBytes: j.VRAMBytes,
 		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
 		Requeue: j.Requeue, Preemptible: j.Preemptible, KeepSeconds: j.KeepS,
 		Results: j.Results, NoResults: j.NoResults && len(j.Results) == 0, From: j.NamedSources(), Setup: j.Setup,
@@ -75,6 +75,7 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	override(&in.Preemptible, by.Preemptible)
 	override(&in.KeepSeconds, by.KeepSeconds)
 	override(&in.MemoryBytes, by.MemoryBytes)
+	override(&in.VRAMBytes, by.VRAMBytes)
 	override(&in.CPUs, by.CPUs)
 	override(&in.Image, by.Image)
 	override(&in.Mounts, by.Mounts)

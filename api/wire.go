@@ -88,6 +88,7 @@ func wireJob(who Identity, j *model.Job) wire.Job {
 		Pull:               string(j.Pull),
 		NoGPU:              j.NoGPU,
 		MemoryBytes:        j.MemoryBytes,
+		VRAMBytes:          j.VRAMBytes,
 		CPUs:               int(j.CPUs),
 		Notify:             j.Notify,
 		Name:               j.Name,

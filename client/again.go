@@ -25,7 +25,7 @@ type AgainOptions struct {
 	MaxRuntime, IdleTimeout *time.Duration
 	Keep                    *time.Duration
 	Requeue, Preemptible    *bool
-	MemoryBytes             *int64
+	MemoryBytes, VRAMBytes  *int64
 	Image, Pull, Setup      *string
 	Entrypoint              *string // "" means no entrypoint, not the image's default
 	Mounts, Notify          *[]string
@@ -148,7 +148,7 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 	return wire.AgainRequest{
 		Submitter: cmp.Or(o.Submitter, submitter), Name: o.Name, Command: o.Command, Cwd: o.Cwd, Env: o.Env, UnsetEnv: o.UnsetEnv,
 		Priority: o.Priority, MaxRuntimeSeconds: inSeconds(o.MaxRuntime), IdleTimeoutSeconds: inSeconds(o.IdleTimeout), Retries: o.Retries,
-		MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Image: o.Image, Mounts: list(o.Mounts), Notify: list(o.Notify), Stdio: o.Stdio,
+		MemoryBytes: o.MemoryBytes, VRAMBytes: o.VRAMBytes, CPUs: o.CPUs, Image: o.Image, Mounts: list(o.Mounts), Notify: list(o.Notify), Stdio: o.Stdio,
 		Bundle: o.Bundle, Files: o.Files, DeviceID: o.DeviceID, Selector: o.Selector, GPUs: o.GPUs, Count: o.Count, Hosts: o.Hosts,
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: inSeconds(o.Keep),
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),

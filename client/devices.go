@@ -68,10 +68,11 @@ type ExplainOptions struct {
 	MaxRuntime time.Duration
 	// Count is the number of devices on each host, and Hosts that of hosts; 0: one.
 	Count, Hosts int
-	// NoGPU, MemoryBytes and CPUs are as in SubmitOptions.
+	// NoGPU, MemoryBytes, CPUs and VRAMBytes are as in SubmitOptions.
 	NoGPU       bool
 	MemoryBytes int64
 	CPUs        int
+	VRAMBytes   int64
 	// Submitter and Priority decide about the place in the queue.
 	Submitter string
 	Priority  int
@@ -114,6 +115,9 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 	}
 	if o.MinRuntime != 0 {
 		q.Set("min_runtime_seconds", strconv.FormatInt(seconds(o.MinRuntime), 10))
+	}
+	if o.VRAMBytes != 0 {
+		q.Set("vram_bytes", strconv.FormatInt(o.VRAMBytes, 10))
 	}
 	if o.MemoryBytes != 0 {
 		q.Set("memory_bytes", strconv.FormatInt(o.MemoryBytes, 10))

@@ -109,6 +109,7 @@ const (
 	KillReplaced       KillCause = 17 // its service has a newer job
 	KillNotReady       KillCause = 18 // the program of a service has not become ready in time, or has failed its probes
 	KillInterrupt      KillCause = 19 // only in orders: KillByUser for a job with Job.Interrupted
+	KillAbovePart      KillCause = 20 // it has more GPU memory than its part of the GPU allows
 )
 
 // ByUser reports whether a user has ended the job, also by ending its client.
@@ -139,6 +140,8 @@ func (c KillCause) End() EndKind {
 		return EndRequeued
 	case KillPreempted:
 		return EndPreempted
+	case KillAbovePart:
+		return EndOutOfMemory
 	}
 	return EndKilled
 }
@@ -163,7 +166,7 @@ func (k Kill) Outcome() Outcome {
 		o.Origin = OriginAgent
 	case KillByHost:
 		o.Origin = OriginHost
-	case KillUnattended, KillTimeLimit, KillIdle, KillGPUIdle, KillSleep, KillNotReady:
+	case KillUnattended, KillTimeLimit, KillIdle, KillGPUIdle, KillSleep, KillNotReady, KillAbovePart:
 		o.Origin = OriginJob
 	}
 	return o

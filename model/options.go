@@ -60,6 +60,7 @@ const (
 	optVolumes
 	optVolumeSubdir
 	optUmask
+	optVRAM
 )
 
 func (o option) when(set bool) option {
@@ -104,6 +105,7 @@ func (s *JobSpec) options() option {
 		optPull.when(s.Pull != "") |
 		optNoGPU.when(s.NoGPU) |
 		optMemory.when(s.MemoryBytes != 0) |
+		optVRAM.when(s.VRAMBytes != 0) |
 		optCPUs.when(s.CPUs != 0) |
 		optNotify.when(len(s.Notify) > 0) |
 		optName.when(s.Name != "") |
@@ -150,7 +152,7 @@ const (
 	optsOfProcess   = optCommand | optCwd | optEnv | optSecrets | optIdleTimeout
 	optsOfImage     = optImage | optEntrypoint | optNoEntrypoint | optPull
 	optsOfContainer = optsOfImage | optMounts
-	optsOfHost      = optNoGPU | optMemory | optCPUs
+	optsOfHost      = optNoGPU | optMemory | optCPUs | optVRAM
 	optsOfPlacement = optSelector | optCount | optHosts | optRetries
 	optsOfQueue     = optPriority | optNoWait | optAfter
 	optsOfSession   = optSession | optSessionQueue | optStartWithin

@@ -24,6 +24,7 @@ type AgainRequest struct {
 	Preemptible        *bool             `json:"preemptible,omitempty"`
 	KeepSeconds        *int64            `json:"keep_seconds,omitempty"`
 	MemoryBytes        *int64            `json:"memory_bytes,omitempty"`
+	VRAMBytes          *int64            `json:"vram_bytes,omitempty"`
 	CPUs               *int              `json:"cpus,omitempty"`
 	Image              *string           `json:"image,omitempty"` // "" also clears the mounts and other container options
 	Mounts             *[]string         `json:"mounts,omitempty"`

@@ -143,6 +143,10 @@ type SubmitRequest struct {
 	// many CPUs in total. MemoryBytes is also a hard limit on the job's memory use.
 	MemoryBytes int64 `json:"memory_bytes,omitempty"`
 	CPUs        int   `json:"cpus,omitempty"`
+	// VRAMBytes is the most GPU memory that the job needs on each device. A job that takes one device
+	// can then share a GPU: it gets the smallest free part or whole GPU that is large enough, and is
+	// killed if it outgrows a part.
+	VRAMBytes int64 `json:"vram_bytes,omitempty"`
 }
 
 // MaxAmount limits counts in requests, such as Count and Retries, so that a model.JobSpec can
@@ -227,6 +231,7 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Pull:         model.Pull(in.Pull),
 		NoGPU:        in.NoGPU,
 		MemoryBytes:  in.MemoryBytes,
+		VRAMBytes:    in.VRAMBytes,
 		CPUs:         uint32(in.CPUs),
 		Notify:       in.Notify,
 		Name:         in.Name,

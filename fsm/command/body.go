@@ -56,6 +56,9 @@ type AgentRegister struct {
 	// OnlySlots: the agent has registered while the cluster could not store slots. The command adds them,
 	// and changes nothing else.
 	OnlySlots bool `cbor:"13,keyasint,omitempty"`
+	// Parts are the parts of the host's divided GPUs, named by model.PartNames. They take the place
+	// of those GPUs, which Devices lists whole for clusters below LevelParts.
+	Parts []model.DeviceSpec `cbor:"1490,keyasint,omitempty"`
 }
 
 // JobEnqueue queues all jobs of the command, or none.

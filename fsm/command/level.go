@@ -91,6 +91,10 @@ func usesMirrorHome(s *model.JobSpec) bool { return s.Mirror != nil && s.Mirror.
 // LevelUmask is the first feature level at which a job can have its submitter's umask.
 const LevelUmask = 11
 
+// LevelParts is the first feature level at which a GPU can be divided into parts, and a job can
+// state its GPU memory.
+const LevelParts = 11
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -122,6 +126,7 @@ var additions = levelTable{
 
 	fieldAt(LevelRevokedNames, func(b *TokenCreate) bool { return b.SameUser }),
 	fieldAt(LevelRevokedNames, func(b *PersonSet) bool { return b.SameUser }),
+	fieldAt(LevelParts, func(b *ServiceSet) bool { return b.Spec.VRAMBytes != 0 }),
 	fieldAt(LevelUmask, func(b *ServiceSet) bool { return b.Spec.Umask != "" }),
 	fieldAt(LevelMirrorHome, func(b *ServiceSet) bool { return usesMirrorHome(&b.Spec) }),
 	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),
@@ -160,6 +165,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelParts, func(s *model.JobSpec) bool { return s.VRAMBytes != 0 }),
 	optionAt(LevelUmask, func(s *model.JobSpec) bool { return s.Umask != "" }),
 	optionAt(LevelMirrorHome, usesMirrorHome),
 	optionAt(LevelVolumes, usesVolumes),
@@ -189,6 +195,7 @@ var additions = levelTable{
 	// The leader adds the slots when the level has risen, and the host sends its faults again.
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return len(b.Slots) > 0 }, func(b *AgentRegister) { b.Slots = nil }),
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return b.OnlySlots }, func(b *AgentRegister) { b.OnlySlots = false }),
+	reportAt(LevelParts, func(b *AgentRegister) bool { return len(b.Parts) > 0 }, func(b *AgentRegister) { b.Parts = nil }),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Faults) > 0 }, func(b *AgentRegister) { b.Faults = nil }),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Replaced) > 0 }, func(b *AgentRegister) { b.Replaced = nil }),
 
