@@ -66,5 +66,5 @@ func (a *agent) access(ctx context.Context, devices []string, place gpu.Place, u
 
 // gpuDevice returns a device as package gpu needs it.
 func gpuDevice(d config.Device) gpu.Device {
-	return gpu.Device{Name: d.Name, Bind: d.Bind, Simulated: d.Simulated}.WithFiles("/", d.Files)
+	return gpu.Device{Name: d.Name, Bind: d.Bind, Simulated: d.Simulated, Parts: d.Parts}.WithFiles("/", d.Files)
 }

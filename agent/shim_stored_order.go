@@ -16,6 +16,7 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.Name = ""
 	start.NoGPU = false
 	start.MemoryBytes = 0
+	start.VRAMBytes = 0
 	start.CPUs = 0
 	start.NoResults = false
 	start.Results, start.From, start.Resume = nil, nil, 0

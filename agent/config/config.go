@@ -135,6 +135,8 @@ type Device struct {
 	Labels     map[string]string `yaml:"labels"`
 	RunAs      string            `yaml:"run_as"`
 	Simulated  bool              `yaml:"-"`
+	// Parts is the number of equal parts into which the GPU is divided; 0: it is whole.
+	Parts int `yaml:"parts"`
 	// Bind is the UUID or PCI address of the GPU of the device; "": determined by the number at the
 	// end of the name the first time, and stored.
 	Bind  string       `yaml:"-"`

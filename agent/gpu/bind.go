@@ -17,6 +17,7 @@ type Device struct {
 	Name      string
 	Bind      string // UUID or PCI address of its GPU; "" : not configured
 	Simulated bool   // it is no GPU
+	Parts     int    // the number of parts into which it is divided; below 2: it is whole
 }
 
 // binding is the GPU of a device. It does not change, because the numbers of the driver may change

@@ -110,12 +110,17 @@ type bindings struct {
 // New reads the GPU of each device from disk. An unreadable file is renamed; then an operator must
 // check every device on which a lease has started, because it may get another GPU.
 func New(c Config) (*Devices, error) {
+	var undivided []string
+	c.Devices, undivided = offered(c.Devices, c.Root, c.Library)
 	d := &Devices{
 		Config: c, file: filepath.Join(c.DataDir, bindingsFile), declared: c.Devices,
 		seen: map[string]bool{}, noticed: map[string]bool{}, looked: make(chan struct{}), scanned: make(chan struct{}),
 	}
 	d.boot, _ = proc.BootID() // without it, every start counts as the same boot
 	d.canClose = sync.OnceValue(d.tryClosing)
+	for _, text := range undivided {
+		d.notice(text)
+	}
 	var kept bindings
 	err := record.Read(d.file, kindBindings, &kept)
 	if errors.Is(err, record.ErrCorrupt) {
@@ -321,11 +326,13 @@ func (d *Devices) apply(number uint64, r result) error {
 
 	for _, f := range fresh {
 		if err != nil || d.Changed == nil || !slices.Contains(changed, f.Device) { // otherwise the device ends now
-			d.raise(f)
+			for _, f := range d.onAllNames(f) {
+				d.raise(f)
+			}
 		}
 	}
 	if d.Standing != nil {
-		d.Standing(standing)
+		d.Standing(d.onAllNames(standing...))
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -443,8 +450,9 @@ func (d *Devices) notice(text string) {
 }
 
 // UUID returns the UUID of the GPU, or of the MIG instance, of a device. It returns "" if the
-// device is not a GPU, or if the UUID is not known.
+// device is not a GPU, or if the UUID is not known. A part has the UUID of its GPU.
 func (d *Devices) UUID(device string) string {
+	device = d.cardName(device)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.isDeclared(device) || d.Library == nil {

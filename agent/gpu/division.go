@@ -1,0 +1,92 @@
+package gpu
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"rcd/agent/probe"
+	"rcd/model"
+)
+
+// A divided GPU has one binding, under its own name, and nothing is stored about its parts. This
+// file translates between the two. The agent does not know whether the cluster uses the parts or
+// the whole GPU, so it reports on both.
+
+// Card returns the device whose GPU a name refers to, and that name's number of parts, which is 1
+// for a whole device. It also accepts the parts of an earlier division, which may still have jobs.
+// It takes no lock.
+func (d *Devices) Card(name string) (card string, parts int) {
+	if slices.ContainsFunc(d.Devices, func(device Device) bool { return device.Name == name }) {
+		return name, 1 // even if it is named like a part
+	}
+	return model.GPUOf(name)
+}
+
+// IsPart reports whether a name is that of a part, in the present division or an earlier one. It
+// takes no lock.
+func (d *Devices) IsPart(name string) bool {
+	_, parts := d.Card(name)
+	return parts > 1
+}
+
+// cardName is Card without the number.
+func (d *Devices) cardName(name string) string {
+	card, _ := d.Card(name)
+	return card
+}
+
+// Parts returns the names of the parts that a device offers, or nil if it is whole. It takes no lock.
+func (d *Devices) Parts(card string) []string {
+	i := slices.IndexFunc(d.Devices, func(device Device) bool { return device.Name == card })
+	if i < 0 || d.Devices[i].Parts < 2 {
+		return nil
+	}
+	return model.PartNames(card, d.Devices[i].Parts)
+}
+
+// Names returns the names under which a device can get a new lease: its own, followed by Parts. It
+// takes no lock.
+func (d *Devices) Names(card string) []string { return append([]string{card}, d.Parts(card)...) }
+
+// onAllNames returns a copy of each fault for every name of its device.
+func (d *Devices) onAllNames(faults ...model.Fault) (all []model.Fault) {
+	for _, f := range faults {
+		for _, name := range d.Names(f.Device) {
+			f.Device = name
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// whyUndivided returns why this host cannot tell which job owns GPU memory, or "" if it can. Without
+// that knowledge, the agent could not stop a job that outgrows its part. root is as in Config.
+func whyUndivided(root string, lib probe.Library) string {
+	_, err := os.Lstat(filepath.Join("/", root, wslFile))
+	switch {
+	case lib == nil:
+		return "the agent uses no GPU driver"
+	case err == nil:
+		return "the driver on WSL2 does not report the GPU memory of each process"
+	case !probe.SeesHostPIDs():
+		return "the agent runs in a container and cannot match the driver's process IDs to jobs (use --pid=host)"
+	}
+	return ""
+}
+
+// offered returns the devices as this host offers them, and a notice for each GPU that stays whole
+// although it is configured with parts.
+func offered(devices []Device, root string, lib probe.Library) (all []Device, notices []string) {
+	all = slices.Clone(devices)
+	for i, d := range all {
+		if d.Parts < 2 || d.Simulated {
+			continue
+		}
+		if why := whyUndivided(root, lib); why != "" {
+			all[i].Parts = 0
+			notices = append(notices, d.Name+" is offered whole instead of in parts, because "+why)
+		}
+	}
+	return all, notices
+}
