@@ -57,7 +57,7 @@ func (a *agent) setupProgram(start *wire.StartJob) string {
 func (a *agent) architectures(j *job) string {
 	var all []string
 	for _, d := range a.config.Devices {
-		if !slices.Contains(j.devices, d.Name) {
+		if !a.hasCard(j.devices, d) {
 			continue
 		}
 		labels := a.config.LabelsOf(d)

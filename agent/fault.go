@@ -93,7 +93,7 @@ func (a *agent) Faults() []model.Fault {
 
 // FaultAcked implements session.Handler.
 func (a *agent) FaultAcked(ack wire.FaultAck) {
-	if ack.Code != "" {
+	if ack.Code != "" && !a.isForOtherDivision(ack) {
 		a.log.Error("the leader rejected the fault of a device; the agent reports it again in the next session", "device", ack.Device, "code", ack.Code, "message", ack.Message)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"rcd/agent/config"
 	"rcd/agent/facts"
 	"rcd/agent/orders"
 	"rcd/agent/proc"
@@ -85,10 +86,10 @@ func (a *agent) Order(_ context.Context, o wire.Order) wire.OrderAck {
 
 // decide returns what to do with an order for a job. known: the job was here before the order.
 func (a *agent) decide(o wire.Order, j *job, known bool) orders.Decision {
-	devices := slices.Concat(a.deviceNames(), a.slotsFor(o.Start))
+	devices := slices.Concat(a.deviceNames(), a.partsFor(o.Start), a.slotsFor(o.Start))
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	host := orders.Host{Name: a.config.Host, Devices: devices, Fence: a.state.Fence()}
+	host := orders.Host{Name: a.config.Host, Devices: devices, Fence: a.state.Fence(), Card: a.gpus.Card}
 	if known {
 		host.Job = new(j.ordersView())
 	}
@@ -211,18 +212,24 @@ func (a *agent) Hello() wire.Hello {
 	hello.Faults = a.Faults()
 	hello.Passed = withoutPending(passed, hello.Faults)
 	room := 256 << 10 // max. bytes of detected labels in a hello, which is one message and one log entry
-	for _, d := range a.config.Devices {
-		detected := a.facts.Detected(d.Name)
+	specOf := func(name string, d config.Device, declared map[string]string) model.DeviceSpec {
+		detected := a.facts.Detected(name)
 		for _, l := range detected {
 			room -= len(l.Key) + len(l.Value) + 8
 		}
 		if room < 0 {
 			detected = nil // sent later as facts, in separate messages
 		}
-		hello.Devices = append(hello.Devices, model.DeviceSpec{
-			Name: d.Name, MaxRuntimeS: int64(d.MaxRuntime.Seconds()), Declared: facts.List(a.config.LabelsOf(d)), Detected: detected,
-			KeepDetected: detected == nil, Begun: a.state.Begun(d.Name),
-		})
+		return model.DeviceSpec{
+			Name: name, MaxRuntimeS: int64(d.MaxRuntime.Seconds()), Declared: facts.List(declared), Detected: detected,
+			KeepDetected: detected == nil, Begun: a.state.Begun(name),
+		}
+	}
+	for _, d := range a.config.Devices {
+		hello.Devices = append(hello.Devices, specOf(d.Name, d, a.config.LabelsOf(d)))
+		for _, part := range a.gpus.Parts(d.Name) {
+			hello.Parts = append(hello.Parts, specOf(part, d, a.config.PartLabelsOf(d)))
+		}
 	}
 	hello.Slots = a.slotSpecs(room)
 	return hello

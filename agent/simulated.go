@@ -2,7 +2,6 @@ package agent
 
 import (
 	"path/filepath"
-	"slices"
 
 	"rcd/agent/devlock"
 )
@@ -14,8 +13,14 @@ const deviceLocks = "devices"
 func (a *agent) simulated(j *job) *devlock.Devices {
 	devices := devlock.Devices{Dir: filepath.Join(a.config.DataDir, deviceLocks)}
 	for _, d := range a.config.Devices {
-		if d.Simulated && slices.Contains(j.devices, d.Name) {
-			devices.Names = append(devices.Names, d.Name)
+		for _, name := range j.devices {
+			switch card, parts := a.gpus.Card(name); {
+			case !d.Simulated || card != d.Name:
+			case parts > 1:
+				devices.Names = append(devices.Names, devlock.PartName(name))
+			default:
+				devices.Names = append(devices.Names, name)
+			}
 		}
 	}
 	if devices.Names == nil {

@@ -52,6 +52,9 @@ func (s Status) Line() string {
 	live := s.Live()
 	for _, j := range live {
 		for _, d := range j.Devices {
+			if !slices.Contains(s.Devices, d) {
+				d, _ = model.GPUOf(d) // a divided GPU counts once
+			}
 			if !model.IsSlot(d) {
 				busy[d] = true
 			}

@@ -61,11 +61,17 @@ func (a agents) factsDigest(view *fsm.View, hello wire.Hello) []byte {
 func (a agents) Fault(ctx context.Context, host, instance string, f model.Fault) error {
 	id := model.DeviceID(host, f.Device)
 	body, view := &command.DeviceFault{Device: id, Instance: instance, Detail: f.Detail, VerifyFailed: f.VerifyFailed, Check: f.Check, Cause: f.Cause}, a.c.machine.View()
-	if command.Lower(body, view.FeatureLevel()); !view.FaultChanges(body) { // an agent repeats the faults that still hold
+	command.Lower(body, view.FeatureLevel())
+	// An agent repeats the faults that still hold, and sends those of a divided GPU under all its names.
+	if !view.FaultChanges(body) || view.Device(id) == nil {
 		if _, err := a.c.node.Read(ctx, raftnode.Linearizable); err != nil {
 			return fmt.Errorf("fault of %s: %w", id, err)
 		}
-		if !a.c.machine.View().FaultChanges(body) {
+		view = a.c.machine.View()
+		if view.Device(id) == nil {
+			return &session.Refusal{Code: string(command.DeviceNotFound), Message: fmt.Sprintf("no such device %.80q; see: rc devices", id)}
+		}
+		if !view.FaultChanges(body) {
 			return nil
 		}
 	}

@@ -34,13 +34,13 @@ const nobody = 65534
 // submitter.
 const RunAsSubmitter = "submitter"
 
-// DeviceRunAs returns the value of run_as for a device or a slot, or "".
+// DeviceRunAs returns the value of run_as for a device, a part or a slot, or "".
 func (c *Config) DeviceRunAs(device string) string {
 	if model.IsSlot(device) {
 		runAs, _ := c.SlotRunAs()
 		return runAs
 	}
-	if d := find(c.Devices, device); d != nil && d.RunAs != "" {
+	if d := find(c.Devices, c.Card(device)); d != nil && d.RunAs != "" {
 		return d.RunAs
 	}
 	return c.RunAs

@@ -63,8 +63,12 @@ func Changes(now, next Config) []Change {
 	}
 	for _, d := range now.Devices {
 		// With auto, the agent has found devices that are not in the file.
-		if find(next.Devices, d.Name) == nil && !now.Auto {
+		switch {
+		case find(next.Devices, d.Name) != nil:
+		case !now.Auto:
 			add("devices."+d.Name, "declared", "none")
+		default:
+			add("devices."+d.Name+".parts", d.Parts, 0)
 		}
 	}
 	return out

@@ -6,11 +6,13 @@
 // descriptor. So the kernel keeps the lock until the last process has ended, even if
 // the agent or the shim was killed. A job whose device is locked by a job of another
 // lease does not start. Jobs of one lease (those inside a hold) share the device.
+// A job on a part also locks its GPU, which it shares with the other parts of the same division.
 //
 // A process that closes all inherited descriptors releases its part of the lock.
 package devlock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -19,6 +21,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/model"
 )
 
 // InUseError means that a job of another lease uses a device.
@@ -45,6 +49,13 @@ type Devices struct {
 	Names []string `cbor:"2,keyasint"`
 }
 
+// partMark begins the name of a part in Devices.Names. No device name contains it, and an older
+// agent, which may adopt the job, would reject a new field.
+const partMark = ":"
+
+// PartName returns the entry of Devices.Names for a part of a GPU.
+func PartName(part string) string { return partMark + part }
+
 // Check returns an error if the lock files cannot have these names.
 func (d Devices) Check() error {
 	if !filepath.IsAbs(d.Dir) {
@@ -68,8 +79,15 @@ type Lock struct {
 // has a device; other errors come from the file system. Processes started from now on inherit the lock.
 func (d Devices) Take(lease uint64, job string) (*Lock, error) {
 	l := &Lock{}
+	number := strconv.FormatUint(lease, 10)
 	for _, name := range d.Names {
-		if err := l.take(filepath.Join(d.Dir, name), lease, job); err != nil {
+		name, isPart := strings.CutPrefix(name, partMark)
+		err := l.take(filepath.Join(d.Dir, name), number, number, job)
+		if card, parts := model.GPUOf(name); err == nil && isPart {
+			division := fmt.Sprintf("of%d", parts)
+			err = l.take(filepath.Join(d.Dir, card), division, number+"-"+division, job)
+		}
+		if err != nil {
 			l.Release()
 			return nil, fmt.Errorf("lock device %s: %w", name, err)
 		}
@@ -78,13 +96,13 @@ func (d Devices) Take(lease uint64, job string) (*Lock, error) {
 }
 
 // take first locks the job's own file and then looks at those of others: of two
-// jobs that start at the same time, at least one sees the other.
-func (l *Lock) take(dir string, lease uint64, job string) error {
+// jobs that start at the same time, at least one sees the other. Jobs of one group
+// share the lock. The file is named OWNER.JOB, where the owner is LEASE or LEASE-GROUP.
+func (l *Lock) take(dir, group, owner, job string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	prefix := strconv.FormatUint(lease, 10) + "."
-	path := filepath.Join(dir, prefix+job)
+	path := filepath.Join(dir, owner+"."+job)
 	fd, err := lock(path)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return &InUseError{filepath.Base(dir), job + ", which is running already"}
@@ -98,13 +116,14 @@ func (l *Lock) take(dir string, lease uint64, job string) error {
 		return err
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), prefix) {
+		other, holder, _ := strings.Cut(e.Name(), ".")
+		lease, division, _ := strings.Cut(other, "-")
+		if cmp.Or(division, lease) == group {
 			continue
 		}
 		err := removeUnlocked(filepath.Join(dir, e.Name()))
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			other, holder, _ := strings.Cut(e.Name(), ".")
-			return &InUseError{filepath.Base(dir), holder + " under lease " + other}
+			return &InUseError{filepath.Base(dir), holder + " under lease " + lease}
 		}
 		if err != nil {
 			return err

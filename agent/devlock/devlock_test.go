@@ -144,3 +144,18 @@ func TestFilesOfAKilledJobAreRemoved(t *testing.T) {
 	take(t, d, 4, "j-4").Release()
 	wantNoFiles(t, d)
 }
+
+func TestOnlyPartsOfOneDivisionShareAGPU(t *testing.T) {
+	whole := devices(t, "gpu0")
+	part := func(name string) Devices { return Devices{Dir: whole.Dir, Names: []string{PartName(name)}} }
+	first, second := take(t, part("gpu0-1of2"), 1, "j-1"), take(t, part("gpu0-2of2"), 2, "j-2")
+	wantInUse(t, part("gpu0-1of2"), 3, "j-3", "j-1 under lease 1")
+	first.Release()
+	wantInUse(t, part("gpu0-1of4"), 3, "j-3", "j-2 under lease 2")
+	wantInUse(t, whole, 3, "j-3", "j-2 under lease 2")
+	second.Release()
+	last := take(t, whole, 4, "j-4")
+	wantInUse(t, part("gpu0-1of2"), 5, "j-5", "j-4 under lease 4")
+	last.Release()
+	wantNoFiles(t, whole)
+}

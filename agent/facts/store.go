@@ -29,6 +29,7 @@ const (
 // Store contains the published facts: the labels of all sources, rounded, and the usage sheets.
 type Store struct {
 	devices []string
+	parts   map[string]division // by the name of a part; see Divide
 	log     *slog.Logger
 	changed func()        // there are new facts to publish
 	ready   chan struct{} // closed once there are labels
@@ -56,11 +57,39 @@ type sourceState struct {
 // returns the directory of the usage sheets; nil: there are none. If two sources have the same key,
 // the later source has priority.
 func New(devices []string, sources []Source, sheets func() string, log *slog.Logger, changed func()) *Store {
-	s := &Store{devices: devices, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}, pinned: map[string]Labels{}}
+	s := &Store{devices: slices.Clone(devices), parts: map[string]division{}, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}, pinned: map[string]Labels{}}
 	for _, source := range sources {
 		s.sources = append(s.sources, &sourceState{Source: source, labels: source.Last})
 	}
 	return s
+}
+
+// division is the GPU of a part, and its number of parts.
+type division struct {
+	card  string
+	parts int
+}
+
+// Divide adds the parts of a device, which get its labels and its usage sheet. It must be called
+// before any other method.
+func (s *Store) Divide(card string, parts []string) {
+	s.devices = append(s.devices, parts...)
+	for _, part := range parts {
+		s.parts[part] = division{card, len(parts)}
+	}
+}
+
+// inherited returns the labels of a source that a device gets from its host and, for a part, from
+// its GPU. The caller owns the result.
+func (s *Store) inherited(source Labels, device string) map[string]string {
+	labels := map[string]string{}
+	maps.Copy(labels, source[""])
+	if of, isPart := s.parts[device]; isPart {
+		maps.Copy(labels, source[of.card])
+		delete(labels, model.UsedOutsideLabel) // measured for each part
+		probe.DivideLabels(labels, of.parts)
+	}
+	return labels
 }
 
 // Run calls every source and reads the usage sheets until ctx ends.
@@ -74,7 +103,7 @@ func (s *Store) Run(ctx context.Context) {
 	}
 	if s.sheets != nil {
 		wait.Go(func() {
-			read := func(context.Context) (sheets, error) { return readSheets(s.sheets(), s.devices), nil }
+			read := func(context.Context) (sheets, error) { return readSheets(s.sheets(), s.devices, s.parts), nil }
 			repeat(ctx, sheetsEvery, sheetsTimeout, 0, read, s.updateSheets)
 		})
 	}
@@ -177,8 +206,7 @@ func (s *Store) merged() map[string]map[string]string {
 			maps.Copy(set, labels[device])
 		}
 		for _, source := range s.sources {
-			labels := map[string]string{}
-			maps.Copy(labels, source.labels[""])
+			labels := s.inherited(source.labels, device)
 			maps.Copy(labels, source.labels[device])
 			keys := slices.Sorted(maps.Keys(labels))
 			if source.rank != nil && len(set)+len(keys) > maxLabels {

@@ -104,8 +104,10 @@ type heldGPU struct {
 	device string
 }
 
-// holdingOf finds the GPUs of devices. files are the configured ones, by device.
+// holdingOf finds the GPUs of devices. files are the configured ones, by device. A part holds
+// its whole GPU.
 func (d *Devices) holdingOf(devices []string, files map[string][]string) holding {
+	devices = d.cardNames(devices)
 	h := holding{root: cmp.Or(d.Root, "/"), devices: d.inOrder(devices)}
 	h.cards, h.amd = findCards(h.root), probe.AMDNodes(h.root)
 	bound := map[string]binding{}

@@ -35,6 +35,7 @@ func (d Device) WithFiles(root string, files []string) Device {
 		}
 	}
 	d.Simulated = len(minors) > 0 // no single GPU of the library; its jobs get the files
+	d.opaque = d.Simulated && d.Parts > 1
 	return d
 }
 

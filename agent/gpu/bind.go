@@ -18,6 +18,8 @@ type Device struct {
 	Bind      string // UUID or PCI address of its GPU; "" : not configured
 	Simulated bool   // it is no GPU
 	Parts     int    // the number of parts into which it is divided; below 2: it is whole
+
+	opaque bool // it has Parts, and is Simulated only because the library cannot monitor its hardware
 }
 
 // binding is the GPU of a device. It does not change, because the numbers of the driver may change
@@ -69,7 +71,7 @@ type site struct {
 	auto    bool     // every remaining GPU is a device as well
 	known   map[string]binding
 	boot    string          // its ID
-	leased  func() []string // returns the devices with a live lease; nil: there are none
+	leased  func() []string // returns the devices with a live lease, whole or in part; nil: there are none
 	overdue []string        // UUIDs of GPUs that have been incomplete for too long
 }
 
@@ -123,6 +125,7 @@ func (s site) bind(seen []probe.GPU) result {
 		b.rest(declared, seen)
 	}
 	b.keep()
+	b.checkDivisions()
 	return b.result
 }
 

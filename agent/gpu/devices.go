@@ -79,6 +79,7 @@ type Devices struct {
 	canClose func() bool
 	scans    atomic.Uint64 // number of the scans that have begun
 	scanned  chan struct{} // closed after the first scan
+	listing  sync.Map      // has the UUIDs of divided GPUs whose driver lists their processes
 	notReady error         // why Declare has returned the placeholder; nil: it has not
 
 	applying sync.Mutex // guards applied and stored, and is acquired before mu
@@ -124,11 +125,13 @@ func New(c Config) (*Devices, error) {
 	var kept bindings
 	err := record.Read(d.file, kindBindings, &kept)
 	if errors.Is(err, record.ErrCorrupt) {
-		for _, name := range c.Begun() {
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(d.cardNames(c.Begun())))) {
 			if !c.Auto && !d.isDeclared(name) || model.IsSlot(name) {
 				continue
 			}
-			d.takeOut(name, fmt.Sprintf("it is not known which GPU %s was: %v; check its GPU with rcd agent devices, then return the device", name, err))
+			for _, each := range d.Names(name) {
+				d.takeOut(each, fmt.Sprintf("it is not known which GPU %s was: %v; check its GPU with rcd agent devices, then return the device", name, err))
+			}
 		}
 		kept, err = bindings{}, os.Rename(d.file, d.file+".corrupt")
 	}
@@ -207,7 +210,10 @@ func (d *Devices) scan(ctx context.Context) (number uint64, r result, err error)
 	}
 	s := site{devices: d.Devices, auto: d.Auto, boot: d.boot}
 	if d.Leased != nil {
-		s.leased = sync.OnceValue(d.Leased)
+		s.leased = sync.OnceValue(func() []string {
+			leased := d.Leased()
+			return slices.Concat(leased, d.cardNames(leased)) // a removed device may be named like a part
+		})
 	}
 	d.mu.Lock()
 	s.known = d.bound
@@ -220,7 +226,9 @@ func (d *Devices) scan(ctx context.Context) (number uint64, r result, err error)
 	if d.Library == nil {
 		return number, result{bindings: s.known, blind: err}, err
 	}
-	return number, d.withPlaceholder(s.bind(seen)), err
+	r = s.bind(seen)
+	d.refuseUnlisted(ctx, &r)
+	return number, d.withPlaceholder(r), err
 }
 
 // withPlaceholder keeps the placeholder out of the pool until a scan binds it. If none does, the next
@@ -471,6 +479,10 @@ type View struct {
 	Model  string `json:"model,omitempty"`
 	VRAM   string `json:"vram,omitempty"` // <MiB>M
 	Detail string `json:"detail,omitempty"`
+	// Parts are the devices into which the GPU is divided.
+	Parts []string `json:"parts,omitempty"`
+	// Indivisible: the GPU cannot have these parts, and Detail says why.
+	Indivisible bool `json:"-"`
 }
 
 // Inspect scans the GPUs of a host once and returns the devices that an agent would declare, in its
@@ -482,6 +494,7 @@ func Inspect(ctx context.Context, devices []Device, auto bool, dataDir string, l
 	if err := record.Read(filepath.Join(dataDir, bindingsFile), kindBindings, &kept); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, err
 	}
+	devices, notices = offered(devices, "", lib)
 	if lib != nil {
 		lib = probe.Patient{Library: lib}
 	}
@@ -493,6 +506,10 @@ func Inspect(ctx context.Context, devices []Device, auto bool, dataDir string, l
 	}
 	for _, d := range declare(devices, auto, r.bindings) {
 		v := View{Name: d.Name}
+		if d.Parts > 1 {
+			v.Parts = model.PartNames(d.Name, d.Parts)
+			v.Indivisible = r.causes[d.Name] == causeChanged // its other reasons need a lease or devices: auto
+		}
 		if b, ok := r.bindings[d.Name]; ok && !d.Simulated {
 			v.UUID, v.PCI = b.UUID, b.PCI
 		}
@@ -507,7 +524,7 @@ func Inspect(ctx context.Context, devices []Device, auto bool, dataDir string, l
 		}
 		views = append(views, v)
 	}
-	return views, r.notices, err
+	return views, append(notices, r.notices...), err
 }
 
 // Forget removes the stored GPU of a device in a data directory, so that the next agent binds the

@@ -1,6 +1,7 @@
 package gpu
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -60,11 +61,13 @@ func (d *Devices) onAllNames(faults ...model.Fault) (all []model.Fault) {
 	return all
 }
 
-// whyUndivided returns why this host cannot tell which job owns GPU memory, or "" if it can. Without
-// that knowledge, the agent could not stop a job that outgrows its part. root is as in Config.
-func whyUndivided(root string, lib probe.Library) string {
+// whyUndivided returns why this host cannot tell which job owns a device's memory, or "" if it
+// can. Without that, the agent could not stop a job that outgrows its part.
+func whyUndivided(d Device, root string, lib probe.Library) string {
 	_, err := os.Lstat(filepath.Join("/", root, wslFile))
 	switch {
+	case d.opaque:
+		return "its files do not belong to a single GPU that the agent monitors"
 	case lib == nil:
 		return "the agent uses no GPU driver"
 	case err == nil:
@@ -80,13 +83,71 @@ func whyUndivided(root string, lib probe.Library) string {
 func offered(devices []Device, root string, lib probe.Library) (all []Device, notices []string) {
 	all = slices.Clone(devices)
 	for i, d := range all {
-		if d.Parts < 2 || d.Simulated {
+		if d.Parts < 2 || (d.Simulated && !d.opaque) {
 			continue
 		}
-		if why := whyUndivided(root, lib); why != "" {
+		if why := whyUndivided(d, root, lib); why != "" {
 			all[i].Parts = 0
 			notices = append(notices, d.Name+" is offered whole instead of in parts, because "+why)
 		}
 	}
 	return all, notices
+}
+
+// cardNames is cardName for several names.
+func (d *Devices) cardNames(names []string) (cards []string) {
+	for _, name := range names {
+		cards = append(cards, d.cardName(name))
+	}
+	return cards
+}
+
+// checkDivisions makes the devices unusable that cannot be divided as configured. They return when
+// the configuration is corrected.
+func (b *binder) checkDivisions() {
+	for _, d := range b.devices {
+		_, isSilent := b.silent[d.Name]
+		_, isGone := b.gone[d.Name]
+		if d.Parts < 2 || d.Simulated || isSilent || isGone {
+			continue
+		}
+		u, found := b.found[d.Name]
+		switch {
+		case !found && b.blind != nil:
+			b.silent[d.Name] = unit{err: b.blind}
+		case !found:
+			b.refuseParts(d.Name, "only NVIDIA and AMD GPUs can have parts; remove parts, or set uuid or pci")
+		case u.parent != "":
+			b.refuseParts(d.Name, "a MIG instance or an AMD partition cannot have parts; remove parts")
+		default:
+			if err := probe.CheckParts(u.facts["vram"], d.Parts); err != nil {
+				b.refuseParts(d.Name, err.Error())
+			}
+		}
+	}
+}
+
+// refuseParts makes a device unusable because of its division. why ends with the correction.
+func (r *result) refuseParts(name, why string) {
+	delete(r.found, name)
+	r.gone[name], r.causes[name] = why+", then restart the agent", causeChanged
+}
+
+// refuseUnlisted is checkDivisions for GPUs whose driver cannot list their processes. It asks the
+// driver only until that has listed them once.
+func (d *Devices) refuseUnlisted(ctx context.Context, r *result) {
+	health, has := d.Library.(probe.Health)
+	for _, device := range d.Devices {
+		u, found := r.found[device.Name]
+		if _, lists := d.listing.Load(u.uuid); !has || !found || lists || device.Parts < 2 {
+			continue
+		}
+		switch use, err := health.Use(ctx, u.uuid); {
+		case err != nil: // the next scan asks again
+		case use.Unlisted:
+			r.refuseParts(device.Name, "the driver does not list the GPU's processes, so a job that outgrows its part could not be stopped; remove parts")
+		default:
+			d.listing.Store(u.uuid, true)
+		}
+	}
 }

@@ -3,7 +3,8 @@
 // Devices (devices.go) stores the GPU of each device, because the numbers of the driver may change
 // with each boot. bind.go finds these GPUs, and follow.go adapts the list of devices: auto to the
 // hardware, both without side effects. problem.go turns the result into faults and passed checks.
-// Devices also closes the device files of other GPUs to a job (nodes.go).
+// Devices also closes the device files of other GPUs to a job (nodes.go). division.go translates
+// between a divided GPU, which has the binding, and its parts, which have the leases.
 //
 // Health (health.go) receives the errors of GPUs (errors.go) and measures how long GPUs are idle;
 // simulated.go does that for devices without hardware. lease.go decides whose the processes and the

@@ -22,6 +22,7 @@ type Preview struct {
 	UUID   string // "": the device is no usable GPU, and the fields below are zero
 	Parent string // the UUID of the whole GPU, for a MIG instance
 	Model  string
+	Parts  int // as in Device
 	Access
 }
 
@@ -32,6 +33,7 @@ func Previews(ctx context.Context, c Config, uuids bool) ([]Preview, error) {
 	if err := record.Read(filepath.Join(c.DataDir, bindingsFile), kindBindings, &stored); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+	c.Devices, _ = offered(c.Devices, c.Root, c.Library)
 	c.Log = slog.New(slog.DiscardHandler)
 	d := &Devices{Config: c, bound: stored.Devices, noticed: map[string]bool{}}
 	d.boot, _ = proc.BootID() // as in New
@@ -45,7 +47,7 @@ func Previews(ctx context.Context, c Config, uuids bool) ([]Preview, error) {
 	for _, device := range d.declared {
 		p := Preview{Device: device.Name}
 		if u, usable := r.found[device.Name]; usable {
-			p = Preview{Device: device.Name, UUID: u.uuid, Parent: u.parent, Model: u.facts["model"]}
+			p = Preview{Device: device.Name, UUID: u.uuid, Parent: u.parent, Model: u.facts["model"], Parts: device.Parts}
 			p.Access = d.Access(ctx, Request{Devices: []string{device.Name}, Place: OnHost, UUIDs: uuids})
 		}
 		all = append(all, p)

@@ -95,7 +95,9 @@ func (d *Devices) judgeAll(r result) (fresh, standing []model.Fault) {
 			_, found := r.found[name]
 			d.seen[name] = d.seen[name] || found
 			if found || r.blind == nil { // or it has turned out to be no GPU
-				d.passed = append(d.passed, model.PassedCheck{Device: name, Check: model.CheckDriver})
+				for _, each := range d.Names(name) {
+					d.passed = append(d.passed, model.PassedCheck{Device: each, Check: model.CheckDriver})
+				}
 			}
 			continue
 		}
@@ -174,6 +176,13 @@ func (t *Trouble) add(p problem) {
 	}
 }
 
+// problemFor returns the stored problem of a device. A part has that of its GPU. The caller holds mu.
+func (d *Devices) problemFor(name string) (problem, bool) {
+	p, has := d.problems[d.cardName(name)]
+	p.fault.Device = name
+	return p, has
+}
+
 // Obstacles returns why a job cannot start on devices. If looked is not nil, the job should wait,
 // because the GPUs may still become usable; call Obstacles again when looked is closed.
 func (d *Devices) Obstacles(devices []string) (t Trouble, looked <-chan struct{}) {
@@ -183,10 +192,11 @@ func (d *Devices) Obstacles(devices []string) (t Trouble, looked <-chan struct{}
 		return t, nil
 	}
 	for _, name := range devices {
-		switch p, has := d.problems[name]; {
+		card := d.cardName(name)
+		switch p, has := d.problemFor(name); {
 		case has && time.Since(p.since) >= p.failAfter:
 			t.add(p)
-		case has, d.isGPU(name) && !d.seen[name]:
+		case has, d.isGPU(card) && !d.seen[card]:
 			looked = d.looked
 		}
 	}
@@ -221,7 +231,7 @@ func (d *Devices) Examine(ctx context.Context, devices []string) (t Trouble) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, name := range devices {
-		if p, has := d.problems[name]; has {
+		if p, has := d.problemFor(name); has {
 			t.add(p)
 		}
 	}

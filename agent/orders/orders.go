@@ -21,6 +21,8 @@ type Host struct {
 	Name    string
 	Devices []string // names of the declared devices
 	Fence   state.Fence
+	// Card returns the GPU of a device and its number of parts; nil: model.GPUOf.
+	Card func(name string) (card string, parts int)
 
 	// Job is the record of the ordered job under the lease of the order; nil: not known.
 	Job *Job
@@ -119,11 +121,15 @@ func decideNew(o wire.Order, host Host, kill model.Kill) Decision {
 			return Decision{Action: RecordNoDevice, Device: id}
 		}
 	}
-	var busy uint64 // the highest lease of the other jobs on the devices
-	var hold *Job   // that the job runs inside
+	var busy uint64        // the highest lease of the other jobs on the devices
+	var overlapping uint64 // a lease that uses one of their GPUs in another division
+	var hold *Job          // that the job runs inside
 	for _, other := range host.Others {
 		if !other.Ended && slices.ContainsFunc(other.Devices, func(d string) bool { return slices.Contains(devices, d) }) {
 			busy = max(busy, other.Lease)
+		}
+		if !other.Ended && host.overlap(devices, other.Devices) {
+			overlapping = other.Lease
 		}
 		if other.JobRef == (model.JobRef{Job: o.Start.Hold, Lease: o.Lease}) {
 			hold = &other
@@ -138,6 +144,8 @@ func decideNew(o wire.Order, host Host, kill model.Kill) Decision {
 		return Decision{Action: RecordKilled, Kill: kill}
 	case busy > o.Lease || busy == o.Lease && o.Start.Hold == 0:
 		return reject(wire.OrderBusy, "the device belongs to %s", model.LeaseID(busy))
+	case overlapping != 0 && o.Start.Hold == 0:
+		return reject(wire.OrderBusy, "the GPU belongs to %s, which divides it differently", model.LeaseID(overlapping))
 	case o.Start.Hold == 0:
 		return Decision{Action: Start}
 	}
@@ -153,6 +161,24 @@ func decideNew(o wire.Order, host Host, kill model.Kill) Decision {
 		return reject(wire.OrderFailed, "hold %s has other devices", id)
 	}
 	return Decision{Action: Start}
+}
+
+// overlap reports whether two lists of devices divide a GPU differently: one has it whole and the
+// other a part, or their parts have different sizes.
+func (h Host) overlap(a, b []string) bool {
+	cardOf := h.Card
+	if cardOf == nil {
+		cardOf = model.GPUOf
+	}
+	for _, x := range a {
+		card, parts := cardOf(x)
+		for _, y := range b {
+			if otherCard, otherParts := cardOf(y); card == otherCard && parts != otherParts {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func allOf(devices []string, condition func(string) bool) bool {

@@ -31,6 +31,12 @@ func TestDecisions(t *testing.T) {
 			}
 		}
 	}
+	beside := func(ordered, running string, ended bool) func(*wire.Order, *Host) {
+		return func(o *wire.Order, h *Host) {
+			o.Start.Devices, h.Devices = []string{"box:" + ordered}, []string{ordered}
+			h.Others = []Job{{JobRef: model.JobRef{Job: 5, Lease: 4}, Devices: []string{running}, Ended: ended}}
+		}
+	}
 	copying := func(o *wire.Order, _ *Host) {
 		o.Start.Kind, o.Start.Pinned, o.Start.Devices = model.KindCopy, "box:gpu0", nil
 	}
@@ -53,6 +59,13 @@ func TestDecisions(t *testing.T) {
 		{"device that is not declared", wire.OrderStart, changes{func(_ *wire.Order, h *Host) { h.Devices = nil }}, RecordNoDevice, ""},
 		{"lost record on a device that is not declared", wire.OrderStart, changes{begun(5), func(_ *wire.Order, h *Host) { h.Devices = nil }}, RecordLost, ""},
 		{"device of another host", wire.OrderStart, changes{func(_ *wire.Order, h *Host) { h.Name = "other" }}, RecordNoDevice, ""},
+
+		{"part beside another part", wire.OrderStart, changes{beside("gpu0-1of2", "gpu0-2of2", false)}, Start, ""},
+		{"part beside another GPU", wire.OrderStart, changes{beside("gpu0-1of2", "gpu1", false)}, Start, ""},
+		{"part of a leased GPU", wire.OrderStart, changes{beside("gpu0-1of2", "gpu0", false)}, Reject, wire.OrderBusy},
+		{"GPU with a leased part", wire.OrderStart, changes{beside("gpu0", "gpu0-1of2", false)}, Reject, wire.OrderBusy},
+		{"part beside another division", wire.OrderStart, changes{beside("gpu0-1of2", "gpu0-4of4", false)}, Reject, wire.OrderBusy},
+		{"part after another division", wire.OrderStart, changes{beside("gpu0-1of2", "gpu0-4of4", true)}, Start, ""},
 
 		{"copy beside a later job", wire.OrderStart, changes{begun(6), other(6), copying}, Start, ""},
 		{"copy for a device that is not declared", wire.OrderStart, changes{copying, func(_ *wire.Order, h *Host) { h.Devices = nil }}, RecordNoDevice, ""},

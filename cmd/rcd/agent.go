@@ -183,6 +183,9 @@ func (c *agentDevicesCmd) Run(s *session) error {
 	t := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NAME\tGPU\tUUID\tPCI\tMODEL\tVRAM\tDETAIL")
 	for _, d := range devices {
+		if d.Detail == "" && len(d.Parts) > 0 {
+			d.Detail = fmt.Sprintf("%d parts", len(d.Parts))
+		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, cmp.Or(d.GPU, "-"), cmp.Or(d.UUID, "-"), cmp.Or(d.PCI, "-"), cmp.Or(d.Model, "-"), cmp.Or(d.VRAM, "-"), d.Detail)
 	}
 	return t.Flush()

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -61,6 +62,9 @@ func (f *checkedFile) checkAgentHost(c config.Config) error {
 		return fmt.Errorf("data_dir %w", err)
 	}
 	f.Notices = append(f.Notices, agent.Warnings(c)...)
+	if err := f.checkParts(c); err != nil {
+		return err
+	}
 	if !c.Auto {
 		return nil
 	}
@@ -71,6 +75,21 @@ func (f *checkedFile) checkAgentHost(c config.Config) error {
 			cause = fmt.Errorf("%w: %w", cause, err)
 		}
 		f.undecided(cause, "a GPU driver lists a GPU; on a host without GPUs, list the devices by name")
+	}
+	return nil
+}
+
+// checkParts returns an error if a GPU of this host cannot be divided as configured.
+func (f *checkedFile) checkParts(c config.Config) error {
+	if !slices.ContainsFunc(c.Devices, func(d config.Device) bool { return d.Parts > 1 && !d.Simulated }) {
+		return nil
+	}
+	devices, notices, _ := agent.InspectGPUs(context.Background(), c, probe.All()) // the agent waits for the driver
+	f.Notices = append(f.Notices, notices...)
+	for _, d := range devices {
+		if d.Indivisible {
+			return fmt.Errorf("device %q: %s", d.Name, d.Detail)
+		}
 	}
 	return nil
 }

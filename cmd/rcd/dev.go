@@ -12,7 +12,8 @@ type devCmd struct {
 	Controllers int    `default:"3" placeholder:"N" help:"Number of controllers: 1, 3 or 5."`
 	Hosts       int    `default:"1" placeholder:"N" help:"Number of hosts, at most 16: dev, dev2, dev3, …"`
 	Devices     int    `default:"2" placeholder:"N" help:"Number of simulated devices per host: dev:gpu0, dev:gpu1, …"`
-	Gpus        bool   `help:"Use the GPUs of this machine instead of simulated devices."`
+	Parts       int    `xor:"parts" placeholder:"N" help:"Divide the last simulated device of each host into N parts, 2 to 16."`
+	Gpus        bool   `xor:"parts" help:"Use the GPUs of this machine instead of simulated devices."`
 	Data        string `type:"path" placeholder:"DIR" help:"Store cluster data in DIR and reuse it at the next start."`
 	Output      string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format; json prints one line when the cluster is ready."`
 }
@@ -34,6 +35,7 @@ Examples:
   rcd dev --gpus
   rcd dev --controllers 1 --devices 8
   rcd dev --hosts 2
+  rcd dev --parts 4
   rcd dev --data ./cluster
   rcd dev -o json`
 }
@@ -54,6 +56,7 @@ func (c *devCmd) Run(s *session) error {
 		Controllers: c.Controllers,
 		Hosts:       c.Hosts,
 		Devices:     c.Devices,
+		Parts:       c.Parts,
 		GPUs:        c.Gpus,
 		DataDir:     c.Data,
 		JSON:        c.Output == "json",

@@ -27,6 +27,7 @@ type Host struct {
 	Name     string
 	Instance string
 	Devices  []model.DeviceSpec
+	Parts    []model.DeviceSpec // of the last GPU in Devices
 
 	bootID    string
 	noLengths bool
@@ -75,6 +76,7 @@ type HostConfig struct {
 	Instance  string
 	BootID    string // "boot-1" if empty
 	Devices   int
+	Parts     int // of the last device; 0: it is whole
 	Slots     int
 	Rack      string // "" for none
 	Addresses []string
@@ -106,6 +108,14 @@ func StartHost(config HostConfig) *Host {
 			labels = append(labels, model.KV{Key: model.RackLabel, Value: config.Rack})
 		}
 		h.Devices = append(h.Devices, model.DeviceSpec{Name: fmt.Sprintf("gpu%d", i), Declared: labels})
+	}
+	if config.Parts > 1 {
+		card := h.Devices[config.Devices-1]
+		labels := slices.Clone(card.Declared)
+		labels[0].Value = model.PartVRAM(80<<30, config.Parts)
+		for _, name := range model.PartNames(card.Name, config.Parts) {
+			h.Parts = append(h.Parts, model.DeviceSpec{Name: name, Declared: labels})
+		}
 	}
 	for i := range config.Slots {
 		h.Devices = append(h.Devices, model.DeviceSpec{Name: model.SlotName(i)})
@@ -261,6 +271,10 @@ func (h *Host) Hello() wire.Hello {
 			hello.Devices = append(hello.Devices, d)
 		}
 	}
+	for _, d := range h.Parts {
+		d.Begun = h.fence.Begun[d.Name]
+		hello.Parts = append(hello.Parts, d)
+	}
 	return hello
 }
 
@@ -361,7 +375,7 @@ func (h *Host) Order(_ context.Context, o wire.Order) wire.OrderAck {
 
 func (h *Host) decide(o wire.Order, j *hostJob) orders.Decision {
 	host := orders.Host{Name: h.Name, Fence: h.fence}
-	for _, d := range h.Devices {
+	for _, d := range slices.Concat(h.Devices, h.Parts) {
 		host.Devices = append(host.Devices, d.Name)
 	}
 	for _, each := range h.jobs {

@@ -48,7 +48,7 @@ func (p plan) notReady(devices []wire.DeviceView) (names []string) {
 		}
 	}
 	for _, h := range p.hosts {
-		if known[h.name] < max(1, p.simulated()) {
+		if known[h.name] < max(1, p.simulated())+max(0, p.parts-1) {
 			names = append(names, h.name)
 		}
 	}

@@ -30,6 +30,7 @@ type plan struct {
 
 	hosts []host
 	gpus  bool // use the GPUs of this machine instead of simulated devices
+	parts int  // of the last simulated device; 0: it is whole
 }
 
 type planned struct {
@@ -47,6 +48,7 @@ const (
 var (
 	errControllers = errors.New("--controllers must be 1, 3 or 5")
 	errDevices     = errors.New("--devices must be between 1 and 64")
+	errParts       = errors.New("--parts must be between 2 and 16")
 	errOtherSize   = errors.New("this data directory contains a cluster of a different size")
 )
 
@@ -217,6 +219,9 @@ func (p plan) agentConfig(name, dataDir string) (string, error) {
 	}
 	for i := range p.simulated() {
 		fmt.Fprintf(&b, "  - name: gpu%d\n    kind: simulated\n    labels: {vram: 80G, simulated: \"true\"}\n", i)
+	}
+	if p.parts > 0 {
+		fmt.Fprintf(&b, "    parts: %d\n", p.parts)
 	}
 	if err := p.simulateUse(dataDir); err != nil {
 		return "", fmt.Errorf("simulate the use of the devices: %w", err)

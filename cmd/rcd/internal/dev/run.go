@@ -22,6 +22,7 @@ import (
 	"rcd/client"
 	"rcd/internal/clock"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -31,6 +32,7 @@ type Config struct {
 	Controllers int
 	Hosts       int
 	Devices     int    // of each host
+	Parts       int    // of the last simulated device of each host; 0: it is whole
 	GPUs        bool   // use the GPUs of this machine instead of simulated devices
 	DataDir     string // "" creates a temporary directory
 	JSON        bool   // print one line when ready, and never delete the data
@@ -46,6 +48,9 @@ var errRunning = errors.New("this data directory is in use")
 // Run starts the cluster and prints how to use it. When ctx has ended, it ends all processes that
 // use the data directory, and returns nil.
 func Run(ctx context.Context, config Config) (err error) {
+	if config.Parts != 0 && (config.Parts < 2 || config.Parts > model.MaxParts) {
+		return errParts
+	}
 	hosts, err := planHosts(config.Hosts, config.GPUs)
 	if err != nil {
 		return err
@@ -75,6 +80,7 @@ func Run(ctx context.Context, config Config) (err error) {
 	}
 	p.hosts = hosts
 	p.gpus = config.GPUs
+	p.parts = config.Parts
 	processes, err := p.processes(config.Binary, dir)
 	if err != nil {
 		return err

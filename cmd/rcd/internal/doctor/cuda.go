@@ -92,7 +92,7 @@ func (h *host) tryCUDA(ctx context.Context, d agent.JobPreview, devices []agent.
 	})
 
 	trial := cuda.Trial{
-		Target: cuda.Target{UUID: d.UUID, Parent: d.Parent, SkipExclusive: agentRuns || hasProcess},
+		Target: cuda.Target{UUID: d.UUID, Parent: d.Parent, SkipExclusive: agentRuns || hasProcess || d.Parts > 1},
 		User:   d.Account.User, Env: d.Variables, Closed: d.Closed,
 	}
 	report := trial.Run(ctx)
@@ -109,6 +109,11 @@ func (h *host) tryCUDA(ctx context.Context, d agent.JobPreview, devices []agent.
 	switch {
 	case report.Result == cuda.NotRun && ctx.Err() != nil:
 		return skipped(d, report.Text)
+	case report.Result == cuda.Exclusive && d.Parts > 1:
+		return finding{device: d.Device, Line: Line{
+			Status: Warning, Text: "in exclusive compute mode, so only one of its parts can run a job at a time",
+			Fix: "nvidia-smi -c DEFAULT -i " + d.UUID,
+		}}
 	case report.Result == cuda.Exclusive && agentRuns:
 		return skipped(d, "in exclusive mode while the agent runs")
 	case report.Result == cuda.Exclusive:
@@ -117,19 +122,20 @@ func (h *host) tryCUDA(ctx context.Context, d agent.JobPreview, devices []agent.
 	return h.findingOf(d, report)
 }
 
-// checkUnleased returns an error if a device has a lease, or may have one. A job that has ended counts,
-// because its GPU may not have been verified yet.
+// checkUnleased returns an error if a device or one of its parts has a lease, or may have one. A job
+// that has ended counts, because its GPU may not have been verified yet.
 func (h *host) checkUnleased(ctx context.Context, device string, devices []agent.JobPreview) (agentRuns bool, err error) {
 	status, err := inTime(ctx, func(ctx context.Context) (agent.Status, error) { return agent.StatusOf(ctx, h.config) })
 	if err != nil {
 		return false, fmt.Errorf("cannot read the leases: %w", err)
 	}
 	for _, job := range status.Jobs {
-		if slices.Contains(job.Devices, device) {
+		if slices.ContainsFunc(job.Devices, func(name string) bool { return h.config.Card(name) == device }) {
 			return false, errors.New("leased")
 		}
 		for _, name := range job.Devices {
-			if !model.IsSlot(name) && !slices.ContainsFunc(devices, func(d agent.JobPreview) bool { return d.Device == name }) {
+			card := h.config.Card(name)
+			if !model.IsSlot(name) && !slices.ContainsFunc(devices, func(d agent.JobPreview) bool { return d.Device == card }) {
 				return false, fmt.Errorf("%s is leased, and is not in this configuration", name)
 			}
 		}

@@ -1,0 +1,62 @@
+package agent
+
+import (
+	"slices"
+
+	"rcd/agent/config"
+	"rcd/agent/orders"
+	"rcd/agent/script"
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// A part of a divided GPU has leases, a fence and faults like a device. It is not in config.Devices,
+// and has the settings of its GPU. The lease table decides whether jobs get the parts or the whole
+// GPU, so the agent accepts both.
+
+// partNames returns the parts that the host offers, in the order of the configuration.
+func (a *agent) partNames() (names []string) {
+	for _, card := range a.deviceNames() {
+		names = append(names, a.gpus.Parts(card)...)
+	}
+	return names
+}
+
+// partsFor returns the parts on which the job of an order may start. A part of an earlier division
+// gets no new lease, but commands can still run inside its last job, and its files can be copied.
+func (a *agent) partsFor(start *wire.StartJob) []string {
+	if start == nil || (start.Hold == 0 && start.Kind != model.KindCopy) {
+		return a.partNames()
+	}
+	return slices.DeleteFunc(orders.NamesOf(orders.UserDevices(start)), func(name string) bool {
+		return !slices.Contains(a.deviceNames(), a.config.Card(name))
+	})
+}
+
+// hasCard reports whether names include a device or one of its parts.
+func (a *agent) hasCard(names []string, d config.Device) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return a.config.Card(name) == d.Name })
+}
+
+// divideFacts gives the parts the labels and usage sheets of their GPUs.
+func (a *agent) divideFacts() {
+	for _, card := range a.deviceNames() {
+		a.facts.Divide(card, a.gpus.Parts(card))
+	}
+}
+
+// isForOtherDivision reports whether the leader has rejected a fault only because it knows the GPU
+// under other names. The fault of a divided GPU is reported under all of them.
+func (a *agent) isForOtherDivision(ack wire.FaultAck) bool {
+	divided := a.gpus.IsPart(ack.Device) || len(a.gpus.Parts(ack.Device)) > 0
+	return divided && ack.Code == string(command.DeviceNotFound)
+}
+
+// logParts tells the operator that the verify scripts skip the parts.
+func (a *agent) logParts() {
+	verifier := script.Verifier{Config: func() script.VerifyConfig { return a.settings().Verify }}
+	if parts := a.partNames(); len(parts) > 0 && verifier.Enabled() {
+		a.log.Warn("verify scripts do not run on the parts of a GPU, because they expect an empty GPU", "devices", parts)
+	}
+}
