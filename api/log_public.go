@@ -18,7 +18,7 @@ import (
 var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.AgentContact](): "Host Instance",
 	reflect.TypeFor[command.AgentRegister](): `Host MachineID BootID Instance Devices Jobs Proof RequireManualClear Protocol Faults Replaced Slots
-		OnlySlots`,
+		OnlySlots Parts OnlyParts`,
 	reflect.TypeFor[command.AgentSilence]():   "Host Instance SilenceMS DetachedMS",
 	reflect.TypeFor[command.BackupPart]():     "Upload Number Data",
 	reflect.TypeFor[command.BackupRestore]():  "Upload Parts Lost Queue",

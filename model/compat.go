@@ -26,6 +26,7 @@ func (s *JobSpec) HostProtocol() int {
 		{ProtocolServices, s.Serves != nil},
 		{ProtocolSetup, s.Setup != "" || s.Rebuild},
 		{ProtocolVolumes, len(s.Volumes) > 0},
+		{ProtocolParts, s.VRAMBytes != 0},
 	}
 	highest := 0
 	for _, o := range options {
@@ -41,20 +42,20 @@ const protocolTerm = "," + ProtocolLabel + ">="
 
 // SelectHosts restricts the selector of a job, if it has one, to hosts that support all its options, have its
 // volumes and meet its requirements. A job with NoGPU that names no slot gets a selector for slots, and one that names
-// a slot gets NoGPU.
+// a slot gets NoGPU. A job with VRAMBytes that names no device gets a selector for GPUs of that size.
 func (s *JobSpec) SelectHosts() {
 	s.NoGPU = s.NoGPU || s.Kind != KindCopy && IsSlot(s.Pinned)
-	anySlot := s.NoGPU && s.Pinned == "" && s.Hold == 0 && s.Of == 0
+	anyDevice := (s.NoGPU || s.VRAMBytes != 0) && s.Pinned == "" && s.Hold == 0 && s.Of == 0
 	version := s.HostProtocol()
-	if s.Selector == "" && !anySlot || version == 0 && !s.HasRequirements() {
+	if s.Selector == "" && !anyDevice || version == 0 && !s.HasRequirements() {
 		return
 	}
 	s.Selector = WithoutProtocol(s.Selector)
-	if hosts := s.Volumes.selectorTerm(); s.HasRequirements() || hosts != "" {
+	if hosts := s.Volumes.selectorTerm(); s.HasRequirements() || s.VRAMBytes != 0 || hosts != "" {
 		if s.Selector != "" {
 			s.Selector += ","
 		}
-		s.Selector += s.requirementTerms() + hosts
+		s.Selector += s.requirementTerms() + s.vramTerms() + hosts
 	}
 	if version > 0 {
 		s.Selector += fmt.Sprint(protocolTerm, version)

@@ -21,6 +21,7 @@ var fieldProtocols = map[int][]string{
 	7:  {"FromPaths"},
 	8:  {"Setup", "Rebuild"},
 	10: {"Volumes"},
+	13: {"VRAMBytes"},
 }
 
 func TestAJobNeedsTheHighestProtocolOfItsFields(t *testing.T) {

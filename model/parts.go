@@ -1,9 +1,12 @@
 package model
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+
+	"rcd/model/selector"
 )
 
 // An operator can divide a GPU into equal parts. Each part is a device with its own exclusive
@@ -17,6 +20,8 @@ const (
 	MaxParts = 16
 	// MinPartBytes is the smallest PartBytes. A CUDA context alone takes several hundred MiB.
 	MinPartBytes = 2 << 30
+	// MinVRAMBytes is the minimum JobSpec.VRAMBytes. A smaller value probably lacks its unit.
+	MinVRAMBytes = 16 << 20
 )
 
 // PartNames returns the devices of a GPU that is divided into the given number of parts, such as
@@ -71,4 +76,53 @@ func PartVRAM(gpuBytes uint64, parts int) string {
 func (d *Device) IsPart() bool {
 	_, is := d.Label(PartLabel)
 	return is
+}
+
+// GPU returns the ID of the GPU that the device is a part of, and the number of its parts. For any
+// other device, it returns the device's own ID and 1.
+func (d *Device) GPU() (id string, parts int) {
+	if id, parts = GPUOf(d.ID); parts > 1 && d.IsPart() {
+		return id, parts
+	}
+	return d.ID, 1
+}
+
+// Overlaps reports whether two devices use the same GPU memory: they belong to one GPU, which was
+// divided differently for each of them.
+func (d *Device) Overlaps(other *Device) bool {
+	gpu, parts := d.GPU()
+	otherGPU, otherParts := other.GPU()
+	return gpu == otherGPU && parts != otherParts
+}
+
+// MayShareGPU reports whether the job can get a part without naming it: it states its GPU memory,
+// and takes one device on one host.
+func (s *JobSpec) MayShareGPU() bool { return s.VRAMBytes != 0 && s.PerHost() == 1 && s.Hosts <= 1 }
+
+// VRAMSelector returns the selector for the devices that have this much GPU memory. As in a user's
+// selector, a whole GPU counts with its advertised size. The label of a part is compared as it is.
+func VRAMSelector(bytes int64) string { return fmt.Sprintf("vram>=%d", bytes) }
+
+// vramTerms returns the selector terms that SelectHosts adds for VRAMBytes, each after a comma.
+func (s *JobSpec) vramTerms() string {
+	switch {
+	case s.MayShareGPU():
+		return "," + VRAMSelector(s.VRAMBytes) + "," + selector.PartsTerm
+	case s.VRAMBytes != 0:
+		return "," + VRAMSelector(s.VRAMBytes)
+	}
+	return ""
+}
+
+// checkVRAM validates VRAMBytes against the job's other options.
+func (s *JobSpec) checkVRAM() error {
+	switch {
+	case s.VRAMBytes == 0:
+		return nil
+	case s.VRAMBytes < MinVRAMBytes:
+		return errors.New("the GPU memory of a job must be at least 16M; give a size with a unit, such as 10G")
+	case s.NoGPU || IsSlot(s.Pinned):
+		return errors.New("a job without a GPU has no GPU memory; omit --vram, or request a GPU")
+	}
+	return nil
 }

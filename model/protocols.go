@@ -38,4 +38,6 @@ const (
 	ProtocolVolumes = 10
 	// ProtocolReceipts receives the downloads that the lease table records (Work.Receipt).
 	ProtocolReceipts = 13
+	// ProtocolParts tells a job with JobSpec.VRAMBytes which fraction of its GPU it can use.
+	ProtocolParts = 13
 )

@@ -329,6 +329,9 @@ type Device struct {
 	// Display: it is a small card beside a much larger one, so only jobs that name it or select its model
 	// get it. It is set from feature level 6 on, with Settings.SmallestFirst.
 	Display bool `cbor:"861,keyasint,omitempty"`
+	// BlockedBy is the ID of a device from before the GPU's parts were changed, while that still has a lease.
+	// Both use the same memory, so this device gets no job until then.
+	BlockedBy string `cbor:"1491,keyasint,omitempty"`
 }
 
 // MaxOutages limits Device.Outages.
@@ -342,9 +345,9 @@ type Outage struct {
 }
 
 // InPool reports whether the device can get jobs when it is free. That is not the case if its host
-// no longer declares it or is being drained.
+// no longer declares it or is being drained, or while it is blocked (BlockedBy).
 func (d *Device) InPool() bool {
-	return (d.State == DeviceReady || d.State == DeviceBusy) && !d.Absent && d.Drain == nil
+	return (d.State == DeviceReady || d.State == DeviceBusy) && !d.Absent && d.Drain == nil && d.BlockedBy == ""
 }
 
 // Free reports whether a job can be placed on the device now.

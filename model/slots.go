@@ -97,10 +97,13 @@ func (s *JobSpec) checkRequirements() error {
 	return nil
 }
 
-// checkSubmittedSelector rejects a selector that uses SlotLabel directly.
+// checkSubmittedSelector rejects a selector that uses SlotLabel or PartLabel directly.
 func (s *JobSpec) checkSubmittedSelector() error {
 	if strings.Contains(s.Selector, SlotLabel) {
 		return fmt.Errorf("the selector of a job cannot use %s; request no GPU instead (--gpus 0)", SlotLabel)
+	}
+	if strings.Contains(s.Selector, PartLabel) { // the key of selector.PartsTerm contains it too
+		return fmt.Errorf("the selector of a job cannot use %s; to share a GPU, state the GPU memory that the job needs (--vram)", PartLabel)
 	}
 	return nil
 }

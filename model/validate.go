@@ -60,7 +60,7 @@ func (s *JobSpec) Validate() error {
 // replay unchanged, so the result for the existing fields must never change. A stricter rule
 // belongs in ValidateProcess or Validate.
 func (s *JobSpec) ValidateOptions() error {
-	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), s.checkSetup(), s.checkMirror(), s.checkVolumes(), s.Screen.Check(), s.Umask.Check(), s.checkAfter(), s.checkResults(), s.checkSecretNames(), CheckJobName(s.Name), s.checkRequirements(), CheckPriority(int(s.Priority)))
+	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), s.checkSetup(), s.checkMirror(), s.checkVolumes(), s.Screen.Check(), s.Umask.Check(), s.checkAfter(), s.checkResults(), s.checkSecretNames(), CheckJobName(s.Name), s.checkRequirements(), s.checkVRAM(), CheckPriority(int(s.Priority)))
 }
 
 // CheckPriority returns an error that wraps ErrPriority if a job cannot have this priority.
@@ -175,7 +175,7 @@ func (s *JobSpec) checkCopy() error {
 // for devices, as opposed to running on those of another job.
 func (s *JobSpec) checkQueued() error {
 	switch {
-	case s.Pinned == "" && s.Selector == "" && !s.NoGPU:
+	case s.Pinned == "" && s.Selector == "" && !s.NoGPU && s.VRAMBytes == 0:
 		return errors.New("no device given; name a device or a selector")
 	case s.Pinned != "" && s.Selector != "":
 		return errors.New("both a device and a selector given; use one of them")

@@ -59,6 +59,9 @@ type AgentRegister struct {
 	// Parts are the parts of the host's divided GPUs, named by model.PartNames. They take the place
 	// of those GPUs, which Devices lists whole for clusters below LevelParts.
 	Parts []model.DeviceSpec `cbor:"1490,keyasint,omitempty"`
+	// OnlyParts means that the agent registered below LevelParts. The command replaces its whole GPUs
+	// with Parts, adds Faults to those, and changes nothing else. It can be combined with OnlySlots.
+	OnlyParts bool `cbor:"1491,keyasint,omitempty"`
 }
 
 // JobEnqueue queues all jobs of the command, or none.

@@ -196,6 +196,7 @@ var additions = levelTable{
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return len(b.Slots) > 0 }, func(b *AgentRegister) { b.Slots = nil }),
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return b.OnlySlots }, func(b *AgentRegister) { b.OnlySlots = false }),
 	reportAt(LevelParts, func(b *AgentRegister) bool { return len(b.Parts) > 0 }, func(b *AgentRegister) { b.Parts = nil }),
+	reportAt(LevelParts, func(b *AgentRegister) bool { return b.OnlyParts }, func(b *AgentRegister) { b.OnlyParts = false }),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Faults) > 0 }, func(b *AgentRegister) { b.Faults = nil }),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Replaced) > 0 }, func(b *AgentRegister) { b.Replaced = nil }),
 

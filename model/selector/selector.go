@@ -46,15 +46,15 @@ type Term struct {
 // matches every device; Parse returns it only with an error.
 type Selector struct {
 	terms     []Term // in canonical order
-	all       []Term // terms, and notSlot unless one of them has its key
+	all       []Term // see Conditions
 	canonical string
 	keys      []string
 	volatile  bool
 }
 
 // Match reports whether a device matches every term. get returns the value of a label and whether
-// the label exists. If it does not exist, only !key matches, not even !=. A slot matches only if a
-// term has the key of model.SlotLabel.
+// the label exists. If it does not exist, only !key matches, not even !=. See Conditions for CPU
+// slots and parts of GPUs.
 func (s Selector) Match(get func(key string) (string, bool)) bool {
 	for i := range s.all {
 		if !s.all[i].match(get) {
@@ -103,19 +103,38 @@ type Value struct{ operand operand }
 // NewValue parses the value of a label.
 func NewValue(text string) *Value { return &Value{newOperand(text)} }
 
-// Conditions returns all that a device must match: the terms, and that it is no slot, unless a term is about
-// slots. The caller must not modify the slice.
+// Conditions returns all that a device must match: the terms, that it is no slot, unless a term is about
+// slots, and that it is no part of a GPU, unless a term is PartsTerm. The caller must not modify the slice.
 func (s Selector) Conditions() []Term { return s.all }
 
 // notSlot is the term that keeps slots (model.SlotLabel) from selectors that do not ask for them.
 var notSlot = Term{key: "rcd_slot", op: opAbsent}
 
+// notPart is the term that keeps parts of GPUs (model.PartLabel) from selectors without PartsTerm.
+var notPart = Term{key: "rcd_part", op: opAbsent}
+
+// PartsTerm lets a selector match parts of GPUs as well as whole ones. No device has its label, so
+// the term itself always holds.
+const PartsTerm = "!rcd_parts_excluded"
+
 // conditionsOf returns the conditions of a selector with these terms.
 func conditionsOf(terms []Term) []Term {
-	if slices.ContainsFunc(terms, func(t Term) bool { return t.key == notSlot.key }) {
-		return terms
+	all := append(make([]Term, 0, len(terms)+2), terms...)
+	if !slices.ContainsFunc(terms, func(t Term) bool { return t.key == notSlot.key }) {
+		all = append(all, notSlot)
 	}
-	return append(slices.Clip(terms), notSlot)
+	if !slices.ContainsFunc(terms, func(t Term) bool { return t.text == PartsTerm }) {
+		all = append(all, notPart)
+	}
+	return all
+}
+
+// WithParts returns a selector that also matches parts of GPUs, for listings. Its text is that of s.
+func (s Selector) WithParts() Selector {
+	if len(s.all) > len(s.terms) && s.all[len(s.all)-1].key == notPart.key {
+		s.all = s.all[:len(s.all)-1]
+	}
+	return s
 }
 
 // Key returns the label that the term uses.
