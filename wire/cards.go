@@ -12,20 +12,25 @@ type Card struct {
 	Model string `json:"model,omitempty"`
 	// MemoryGiB is the nominal memory of each GPU, as used in product names and selectors: 80 for
 	// vram=81559M.
-	MemoryGiB  int64  `json:"memory_gib,omitempty"`
+	MemoryGiB int64 `json:"memory_gib,omitempty"`
+	// Part is set if the job has a part of a divided GPU. MemoryGiB is then the memory of the part.
+	Part       bool   `json:"part,omitempty"`
 	Vendor     string `json:"vendor,omitempty"`
 	ComputeCap string `json:"compute_cap,omitempty"`
 	// CUDA is the newest CUDA version that the first GPU's driver supports.
 	CUDA string `json:"cuda,omitempty"`
 }
 
-// String returns a text such as "RTX 4090, 24G" or "2 x RTX 4090, 24G".
+// String returns a text such as "RTX 4090, 24G", "2 x RTX 4090, 24G" or "A100, 19G part".
 func (c Card) String() string {
 	var parts []string
 	if c.Model != "" {
 		parts = append(parts, ShortModel(c.Model))
 	}
-	if c.MemoryGiB != 0 {
+	switch {
+	case c.Part:
+		parts = append(parts, fmt.Sprint(c.MemoryGiB, "G part"))
+	case c.MemoryGiB != 0:
 		parts = append(parts, fmt.Sprint(c.MemoryGiB, "G"))
 	}
 	if c.Count > 1 {
@@ -60,4 +65,10 @@ type GPULoad struct {
 	// MemoryUsed and MemorySize are in bytes.
 	MemoryUsed *uint64 `cbor:"2,keyasint,omitempty" json:"memory_used,omitempty"`
 	MemorySize uint64  `cbor:"3,keyasint,omitempty" json:"memory_size,omitempty"`
+}
+
+// DividedText is the error message for the ID of a divided GPU in place of a device. part is the ID
+// of one of its parts.
+func DividedText(gpu, part string) string {
+	return fmt.Sprintf("%s is divided into parts; name one of them, such as %s", gpu, part)
 }

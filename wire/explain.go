@@ -11,6 +11,11 @@ type Explain struct {
 	JobID             string `json:"job_id,omitempty"`    // the queued job in the request, if any
 	DeviceID          string `json:"device_id,omitempty"` // the device that the job requests by name
 	MaxRuntimeSeconds int64  `json:"max_runtime_seconds,omitempty"`
+	VRAMBytes         int64  `json:"vram_bytes,omitempty"` // as in SubmitRequest
+	// Parts lists the parts of divided GPUs whose labels match the selector, but which the job
+	// cannot get because it does not state its GPU memory. It is set only for a hypothetical job
+	// with one device.
+	Parts []string `json:"parts,omitempty"`
 	// Tolerating lists the matching devices whose time limit allows the requested runtime.
 	Tolerating []string `json:"tolerating"`
 	// Full and Foreign list matching devices that the job cannot get. Those in Full have most of

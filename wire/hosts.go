@@ -1,6 +1,12 @@
 package wire
 
-import "time"
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"rcd/internal/textfmt"
+)
 
 // Host is a machine that runs jobs, an element of the response to GET /v1/hosts.
 type Host struct {
@@ -22,6 +28,8 @@ type Host struct {
 	Devices []string `json:"devices"`         // IDs of the devices that its agent reports
 	Jobs    []string `json:"jobs"`            // IDs of the jobs and holds that occupy its devices
 	Drain   *Drain   `json:"drain,omitempty"` // only while it is closed to new jobs for maintenance
+	// Parts is the number of Devices that are parts of divided GPUs.
+	Parts int `json:"parts,omitempty"`
 	// Shares names the resources that the host divides among its jobs, limiting each job to its
 	// portion. It is a value such as "cpu+memory+pids", or "none". It is omitted if the host has no
 	// devices.
@@ -36,6 +44,18 @@ type Host struct {
 	Cannot []Inability `json:"cannot,omitempty"`
 	// Refusal says why the controllers reject the agent of an unreachable host, and what to do.
 	Refusal string `json:"refusal,omitempty"`
+}
+
+// DeviceCount returns the number of devices for display, such as "8" or "3 + 4 parts".
+func (h Host) DeviceCount() string {
+	whole := len(h.Devices) - h.Parts
+	switch {
+	case h.Parts == 0:
+		return strconv.Itoa(whole)
+	case whole == 0:
+		return textfmt.Count(h.Parts, "part")
+	}
+	return fmt.Sprintf("%d + %s", whole, textfmt.Count(h.Parts, "part"))
 }
 
 // OutsideUse is the use of a GPU by a process outside rc.

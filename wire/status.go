@@ -23,8 +23,11 @@ type Status struct {
 	// Racks is omitted if no controller and no host names a rack.
 	Racks *RackSurvival `json:"racks,omitempty"`
 	// Problems are the conditions that an operator should look at, the most important first.
-	Problems []Problem      `json:"problems"`
-	Devices  DeviceCounts   `json:"devices"`
+	Problems []Problem    `json:"problems"`
+	Devices  DeviceCounts `json:"devices"`
+	// Divided counts the parts of divided GPUs apart from the other Devices. It is omitted if there
+	// are no parts.
+	Divided  *DividedCounts `json:"divided,omitempty"`
 	Queued   int            `json:"queued"`              // jobs in the queue
 	NextFree *NextFree      `json:"next_free,omitempty"` // omitted if no busy device has a time limit
 	Ended    map[string]int `json:"ended"`               // jobs that ended in the last hour, by state
@@ -205,7 +208,22 @@ type DeviceCounts struct {
 	Undeclared int `json:"undeclared,omitempty"`
 }
 
-// NextFree is the busy device that becomes free first, unless it is reserved, or foreign to the caller.
+// DividedCounts splits the DeviceCounts of a cluster with divided GPUs.
+type DividedCounts struct {
+	Whole DeviceCounts `json:"whole"`
+	Parts DeviceCounts `json:"parts"` // only for jobs that state their GPU memory
+}
+
+// WholeDevices returns the counts of the devices that are not parts of a GPU.
+func (s *Status) WholeDevices() DeviceCounts {
+	if s.Divided != nil {
+		return s.Divided.Whole
+	}
+	return s.Devices
+}
+
+// NextFree is the busy device that becomes free first, unless it is reserved, foreign to the
+// caller, or a part of a GPU.
 type NextFree struct {
 	DeviceID string    `json:"device_id"`
 	By       time.Time `json:"by"` // the latest time
