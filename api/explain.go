@@ -12,6 +12,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/version"
 	"rcd/model"
+	"rcd/model/selector"
 	"rcd/wire"
 )
 
@@ -169,7 +170,8 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	query := queryOf(r)
 	text, id := query.Get("selector"), query.Get("job")
 	noGPU := query.bool("no_gpu", false)
-	if (text == "" && !noGPU) == (id == "") && query.err == nil {
+	vram := query.int("vram_bytes", 0, math.MaxInt64, 0)
+	if (text == "" && !noGPU && vram == 0) == (id == "") && query.err == nil {
 		return nil, badRequest("use either selector or job, as in /v1/explain?selector=vram>=40G or /v1/explain?job=j-48213")
 	}
 	runtime := query.int("max_runtime_seconds", 0, longestRuntime, 0)
@@ -194,8 +196,15 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	if noGPU && max(count, hosts) > 1 {
 		return nil, badRequest("a job without a GPU runs in one slot of one host; omit count and hosts")
 	}
+	if noGPU && vram != 0 {
+		return nil, badRequest("a job without a GPU has no GPU memory; omit vram_bytes")
+	}
+	if vram != 0 && v.FeatureLevel() < command.LevelParts {
+		return nil, refuse(string(command.FeatureRefused), "a job that states its GPU memory needs %s and the cluster has %d; complete the upgrade, see: rc version",
+			version.OfLevel(command.LevelParts), v.FeatureLevel())
+	}
 	spec := model.JobSpec{
-		Preemptible: preemptible, NoGPU: noGPU, MemoryBytes: memory, CPUs: uint32(cpus),
+		Preemptible: preemptible, NoGPU: noGPU, MemoryBytes: memory, CPUs: uint32(cpus), VRAMBytes: vram,
 		After:    after,
 		Selector: text, MaxRuntimeS: runtime, Count: uint32(count), Hosts: uint32(hosts),
 		Submitter: submitterOf(who, query.Get("submitter")), Priority: int8(priority),
@@ -219,8 +228,35 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	}
 	out := v.wireExplain(e, &model.Job{JobSpec: spec, Identity: who.Scope})
 	out.Selector, out.MaxRuntimeSeconds = text, runtime
+	if vram == 0 && !noGPU && max(count, hosts) <= 1 {
+		out.Parts = v.partsWithLabels(spec.Selector)
+	}
 	v.addAdvice(&out, advice, func() []fsm.Advice { return v.AdviseFor(who.Scope, spec, advice.limits, v.now.UnixMilli()) })
 	return out, nil
+}
+
+// partsWithLabels returns the IDs of the parts whose labels match a selector.
+func (v *view) partsWithLabels(text string) (ids []string) {
+	parsed, err := selector.Parse(text)
+	if err != nil {
+		return nil
+	}
+	parsed = parsed.WithParts()
+	for d := range v.DevicesWithPrefix("") {
+		if !d.IsPart() || d.Absent {
+			continue
+		}
+		label := func(key string) (string, bool) {
+			if key == model.HostLabel {
+				return d.Host, true
+			}
+			return d.Label(key)
+		}
+		if parsed.Match(label) {
+			ids = append(ids, d.ID)
+		}
+	}
+	return ids
 }
 
 func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
@@ -250,6 +286,7 @@ func (v *view) wireExplain(e fsm.Explanation, job *model.Job) wire.Explain {
 		Matching:      append([]string{}, e.Matching...),
 		Free:          append([]string{}, e.Free...),
 		QueueDepth:    e.QueueDepth,
+		VRAMBytes:     job.VRAMBytes,
 		Tolerating:    append([]string{}, e.Tolerating...),
 		Devices:       []wire.ExplainedDevice{},
 		MoreDevices:   e.More,

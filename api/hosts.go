@@ -26,6 +26,9 @@ func (v *view) hostView(a *model.Agent) wire.Host {
 			if !d.IsSlot() {
 				out.Devices = append(out.Devices, d.ID)
 			}
+			if d.IsPart() {
+				out.Parts++
+			}
 			if shares, ok := d.Label(model.SharesLabel); ok {
 				out.Shares = shares
 			}

@@ -75,7 +75,7 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	override(&in.Preemptible, by.Preemptible)
 	override(&in.KeepSeconds, by.KeepSeconds)
 	override(&in.MemoryBytes, by.MemoryBytes)
-	override(&in.VRAMBytes, by.VRAMBytes)
+	changeVRAM(&in, by)
 	override(&in.CPUs, by.CPUs)
 	override(&in.Image, by.Image)
 	override(&in.Mounts, by.Mounts)
@@ -109,6 +109,16 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 		in.Selector = forImage(in.Selector, in.Image, by)
 	}
 	return in, nil
+}
+
+// changeVRAM applies a rerun's GPU memory. If that was the job's only choice of devices and is
+// removed, the rerun takes any whole GPU.
+func changeVRAM(in *wire.SubmitRequest, by *wire.AgainRequest) {
+	onlyChoice := in.VRAMBytes != 0 && in.Selector+in.DeviceID+in.Hold+in.Job == ""
+	override(&in.VRAMBytes, by.VRAMBytes)
+	if onlyChoice && in.VRAMBytes == 0 {
+		in.Selector = anyGPU
+	}
 }
 
 // changeResults applies a rerun's changes (by) to the options for result files. in.From names the
@@ -155,7 +165,7 @@ func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 		in.Hold, in.Job, in.DeviceID = by.Hold, by.Job, by.DeviceID
 		in.Selector, in.Count, in.Hosts, in.NoGPU = "", 0, 0, false
 		if inside {
-			in.Priority, in.Retries = 0, 0
+			in.Priority, in.Retries, in.VRAMBytes = 0, 0, 0
 			in.Requeue, in.Preemptible, in.KeepSeconds = false, false, 0
 		}
 		return nil
@@ -195,7 +205,7 @@ func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
 		}
 	case by.GPUs != nil:
 		in.Count, in.Hosts, in.NoGPU, gpus = 0, by.Hosts, true, false
-		in.Selector = without(in.Selector, model.GPULabels()...)
+		in.Selector, in.VRAMBytes = without(in.Selector, model.GPULabels()...), 0
 	}
 	if by.Selector != "" {
 		in.Selector = by.Selector

@@ -46,6 +46,7 @@ func cardOf(d *model.Device) (card wire.Card) {
 	card.Model, _ = d.Label("model")
 	card.Vendor, _ = d.Label("vendor")
 	card.ComputeCap, _ = d.Label("compute_cap")
+	card.Part = d.IsPart()
 	if size, known := d.Label(anyGPU); known {
 		card.MemoryGiB = selector.NewValue(size).CardGiB()
 	}

@@ -490,6 +490,11 @@ func (v *view) device(id string) (*model.Device, error) {
 	if d := v.Device(id); d != nil {
 		return d, nil
 	}
+	for d := range v.DevicesWithPrefix(id + "-") {
+		if gpu, _ := model.GPUOf(d.ID); gpu == id && d.IsPart() {
+			return nil, refuse(wire.CodeNotFound, "%s", wire.DividedText(id, d.ID))
+		}
+	}
 	return nil, refuse(wire.CodeNotFound, "no such device %q; list devices with rc devices", id)
 }
 

@@ -264,6 +264,7 @@ func (s *server) fleetRoutes() []route {
 				{"count", "number of devices that the hypothetical job needs on each host (default 1)", 0},
 				{"hosts", "number of hosts that the job needs (default 1)", 0},
 				{"no_gpu", "the job runs in a CPU slot without a GPU; the selector is then optional", false},
+				{"vram_bytes", "the most GPU memory that the job needs on each device; a job with one device can then get a part of a GPU, and the selector is optional", uint64(0)},
 				{"memory_bytes", "host memory that the job requires", uint64(0)},
 				{"cpus", "number of CPUs that the job requires", 0},
 				{"submitter", "the job's submitter, for the quota and the hard limit; tokens with a name ignore it", ""},

@@ -402,37 +402,50 @@ func firstNamed(names []string) string {
 	return text
 }
 
-// CountDevices counts the devices by what a job can expect of them.
-func CountDevices(table *fsm.View) (n wire.DeviceCounts) {
-	return (&view{View: table}).deviceCounts(anyViewer)
+// CountDevices counts all devices, and the parts of GPUs among them, by what a job can expect of them.
+func CountDevices(table *fsm.View) (all, parts wire.DeviceCounts) {
+	all, divided := (&view{View: table}).deviceCounts(anyViewer)
+	return all, divided.Parts
 }
 
-func (v *view) deviceCounts(who Identity) (n wire.DeviceCounts) {
+func (v *view) deviceCounts(who Identity) (all wire.DeviceCounts, divided wire.DividedCounts) {
 	for _, d := range v.Devices() {
-		a := v.deviceSummary(d, v.isForeign(d.Host, who)).Availability
-		n.Add(a)
-		if a != wire.DeviceBusy {
-			continue
+		a, kind := v.deviceSummary(d, v.isForeign(d.Host, who)).Availability, &divided.Whole
+		if d.IsPart() {
+			kind = &divided.Parts
 		}
-		l := v.Lease(d.Lease)
-		if j := v.holderOf(l); j != nil && j.Idle != nil {
-			n.Idle++
-		}
-		if l.Preemptible {
-			n.Preemptible++
-		}
+		v.countDevice(&all, d, a)
+		v.countDevice(kind, d, a)
 	}
-	return n
+	return all, divided
+}
+
+func (v *view) countDevice(n *wire.DeviceCounts, d *model.Device, a wire.Availability) {
+	n.Add(a)
+	if a != wire.DeviceBusy {
+		return
+	}
+	l := v.Lease(d.Lease)
+	if j := v.holderOf(l); j != nil && j.Idle != nil {
+		n.Idle++
+	}
+	if l.Preemptible {
+		n.Preemptible++
+	}
 }
 
 // countDevices counts the devices, and finds when the next one becomes free.
 func (v *view) countDevices(out *wire.Status, who Identity) {
-	out.Devices = v.deviceCounts(who)
+	all, divided := v.deviceCounts(who)
+	out.Devices = all
+	if divided.Parts.Total > 0 {
+		out.Divided = &divided
+	}
 	uptime := v.UptimeMS() + max(v.now.UnixMilli()-v.NowMS(), 0)
 	var next *model.Device
 	var nextMS int64
 	for _, d := range v.Devices() {
-		if d.State != model.DeviceBusy {
+		if d.State != model.DeviceBusy || d.IsPart() {
 			continue
 		}
 		after := v.deviceSummary(d, v.isForeign(d.Host, who))

@@ -218,9 +218,13 @@ func (v *view) deviceSummary(d *model.Device, foreign bool) wire.DeviceView {
 		Full:        v.IsFull(d),
 		Foreign:     foreign,
 		Display:     d.Display,
+		BlockedBy:   d.BlockedBy,
 	}
 	if d.ClaimedBy != 0 {
 		out.ClaimedFor = model.JobID(d.ClaimedBy)
+	}
+	if d.IsPart() {
+		out.PartOf, _ = model.GPUOf(d.ID)
 	}
 	out.Availability = wire.AvailabilityOf(&out)
 	return out

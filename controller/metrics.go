@@ -37,6 +37,7 @@ var (
 var (
 	metricDevices     = metrics.Gauge("rc_devices", "Devices by what a new job can expect of them.", "state")
 	metricAvailable   = metrics.Gauge("rc_devices_by_availability", "Devices by what a person can expect of them, as rc devices shows it.", "availability")
+	metricParts       = metrics.Gauge("rc_gpu_parts", "Those of rc_devices_by_availability that are parts of divided GPUs.", "availability")
 	metricPreemptible = metrics.Gauge("rc_devices_preemptible", "Busy devices whose job is preemptible.")
 	metricFull        = metrics.Gauge("rc_devices_full", "Devices that are used outside rc and full, so that jobs wait instead of getting them.")
 	metricJobs        = metrics.Gauge("rc_jobs", "Jobs that have not ended.", "state")
@@ -156,7 +157,8 @@ func (c *Controller) ownMetrics(ctx context.Context, emit metrics.Emit) {
 
 func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	view := c.machine.View()
-	devices, counts := api.CountDevices(view), view.Counts()
+	devices, parts := api.CountDevices(view)
+	counts := view.Counts()
 	emit(metricDevices, float64(devices.Free), "free")
 	emit(metricDevices, float64(devices.Busy), "busy")
 	emit(metricDevices, float64(devices.UsedOutside), "used_outside")
@@ -167,9 +169,11 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	emit(metricDevices, float64(devices.Drained), "drained")
 	emit(metricDevices, float64(devices.OutOfService), "out_of_service")
 	for _, a := range wire.Availabilities() {
-		if a != wire.DeviceForeign { // it depends on the caller
-			emit(metricAvailable, float64(devices.Of(a)), string(a))
+		if a == wire.DeviceForeign { // it depends on the caller
+			continue
 		}
+		emit(metricAvailable, float64(devices.Of(a)), string(a))
+		emit(metricParts, float64(parts.Of(a)), string(a))
 	}
 	emit(metricJobs, float64(counts.Queued), "queued")
 	emit(metricJobs, float64(counts.Active), "active")

@@ -18,7 +18,7 @@ const (
 	DeviceNoContact   Availability = "no_contact" // its host is unreachable; a job may still be running
 	DeviceBusy        Availability = "busy"
 	DeviceDrained     Availability = "drained"
-	DeviceClaimed     Availability = "claimed"      // promised to a queued job, or its multi-node job is still ending
+	DeviceClaimed     Availability = "claimed"      // promised to a queued job, or an earlier job must end first
 	DeviceDisplay     Availability = "display_card" // a display GPU, which jobs must request by name or model
 	DeviceFull        Availability = "full"         // programs outside rc use most of its memory
 	DeviceUsedOutside Availability = "used_outside" // a program outside rc uses it
@@ -52,7 +52,7 @@ func AvailabilityOf(d *DeviceView) Availability {
 		return DeviceBusy
 	case d.Drain != nil:
 		return DeviceDrained
-	case d.ClaimedFor != "" || d.AwaitsRanks:
+	case d.ClaimedFor != "" || d.AwaitsRanks || d.BlockedBy != "":
 		return DeviceClaimed
 	case d.Display:
 		return DeviceDisplay
