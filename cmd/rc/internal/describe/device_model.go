@@ -27,6 +27,9 @@ var cardSizes sync.Map
 
 func deviceMemory(d wire.DeviceView) string {
 	label := effectiveLabel(d, GPULabel)
+	if d.PartOf != "" {
+		return label // it is exact
+	}
 	size, known := cardSizes.Load(label)
 	if !known {
 		size = cardSize(label)

@@ -22,6 +22,9 @@ func PrintExplanation(w io.Writer, e *wire.Explain) error {
 	}
 	free := strings.Join(append([]string{fmt.Sprintf("%d/%d", n.Of(wire.DeviceFree), n.Total)}, n.Unavailable()...), ", ")
 	table.PrintWrapped(w, "free: ", free)
+	if len(e.Parts) > 0 {
+		table.PrintWrapped(w, "excluded: ", textfmt.Count(len(e.Parts), "GPU part")+", which only jobs with --vram can use")
+	}
 	if _, err := fmt.Fprintf(w, "queue depth: %d\n", e.QueueDepth); err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.Host
 			{Heading: "LAST CONTACT", In: table.AllTables, Cell: func(h wire.Host) string {
 				return lastContact(h.LastContactUnknown, human.Ago(&h.LastContactAt, now))
 			}},
-			{Heading: "DEVICES", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Devices)) }},
+			{Heading: "DEVICES", In: table.NarrowOnly, Cell: wire.Host.DeviceCount},
 			{Heading: "DEVICES", In: table.WideOnly, Cell: func(h wire.Host) string { return textfmt.DeviceRanges(h.Devices) }},
 			{Heading: "JOBS", In: table.NarrowOnly, Cell: func(h wire.Host) string { return strconv.Itoa(len(h.Jobs)) }},
 			{Heading: "JOBS", In: table.WideOnly, Cell: func(h wire.Host) string { return strings.Join(h.Jobs, ",") }},

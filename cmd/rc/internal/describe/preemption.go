@@ -147,6 +147,8 @@ func claimNote(d *wire.DeviceView) string {
 		return "to be preempted for " + d.ClaimedFor
 	case d.ClaimedFor != "":
 		return "kept for " + d.ClaimedFor
+	case d.BlockedBy != "":
+		return "waits for the job on " + d.BlockedBy
 	case d.AwaitsRanks:
 		return "free within seconds"
 	case d.Preemptible:
@@ -162,6 +164,8 @@ func claimText(d *wire.DeviceView, now time.Time) string {
 		return "its job is " + victimText(d.Preemption, now)
 	case d.ClaimedFor != "":
 		return "kept for " + d.ClaimedFor + ", which starts when all of its devices are free"
+	case d.BlockedBy != "":
+		return "the parts of its GPU have changed, so it waits for the job on " + d.BlockedBy
 	case d.Preemptible:
 		return "its job is preemptible: it is stopped when an ordinary job needs the device"
 	}

@@ -61,8 +61,14 @@ func QuorumLine(s *wire.Status) string {
 
 // DeviceLine returns whether a device is free, and when the next one is.
 func DeviceLine(s *wire.Status, now time.Time) string {
-	d := s.Devices
-	text := strings.Join(append([]string{fmt.Sprintf("%d of %d free", d.Of(wire.DeviceFree), d.Total)}, d.Unavailable()...), ", ")
+	d := s.WholeDevices()
+	text := countsText(d, "")
+	switch {
+	case s.Divided != nil && d.Total == 0:
+		text = countsText(s.Divided.Parts, " GPU parts")
+	case s.Divided != nil:
+		text += "; " + countsText(s.Divided.Parts, " GPU parts")
+	}
 	if s.Queued > 0 {
 		text += fmt.Sprintf("; %s in the queue", textfmt.Count(s.Queued, "job"))
 	}
@@ -73,6 +79,11 @@ func DeviceLine(s *wire.Status, now time.Time) string {
 		}
 	}
 	return text
+}
+
+// countsText returns a text such as "1 of 4 free, 3 busy". The noun follows the total.
+func countsText(n wire.DeviceCounts, noun string) string {
+	return strings.Join(append([]string{fmt.Sprintf("%d of %d%s free", n.Of(wire.DeviceFree), n.Total, noun)}, n.Unavailable()...), ", ")
 }
 
 // AtTheLatest returns the time until a limit, such as "in 1h59m". Unlike human.Ago, it never omits almost an hour.

@@ -34,8 +34,9 @@ type CardAdvice struct {
 	Problem string // a sentence
 	Better  string // such as "a larger card"
 	ID      string // of the job or the array
-	Select  string
-	GPUs    int // 0: as before
+	Select  string // "": as before
+	VRAM    string // "": as before
+	GPUs    int    // 0: as before
 	Resume  bool
 
 	job *wire.Job // that has failed
@@ -46,10 +47,17 @@ func (a *CardAdvice) String() string {
 	if a == nil {
 		return ""
 	}
-	flags := "--select " + textfmt.ShellWord(a.Select)
-	if a.GPUs > 0 {
-		flags += fmt.Sprint(" --gpus ", a.GPUs)
+	var words []string
+	if a.VRAM != "" {
+		words = append(words, "--vram", a.VRAM)
 	}
+	if a.Select != "" {
+		words = append(words, "--select", textfmt.ShellWord(a.Select))
+	}
+	if a.GPUs > 0 {
+		words = append(words, "--gpus", strconv.Itoa(a.GPUs))
+	}
+	flags := strings.Join(words, " ")
 	switch {
 	case a.job.Service != "":
 		return fmt.Sprintf("%s; for %s, set the service with %s", a.Problem, a.Better, flags)
@@ -163,20 +171,48 @@ func (c Finder) adviseCard(ctx context.Context, j *wire.Job, problem cardError) 
 		return nil
 	}
 	terms := slices.Concat(portableTerms(j, want.replaces), want.terms)
-	usable := c.usableDevices(ctx, j, terms)
-	for _, guard := range want.guards { // only one that excludes a device is worth its words
-		if fewer := c.usableDevices(ctx, j, append(slices.Clone(terms), guard)); fewer < usable {
-			terms, usable = append(terms, guard), fewer
-		}
-	}
-	if usable == 0 {
-		return nil
-	}
-	advice := &CardAdvice{Problem: "job " + j.ID + " " + want.problem, Better: want.better, Select: strings.Join(terms, ","), job: j}
+	advice := &CardAdvice{Problem: "job " + j.ID + " " + want.problem, Better: want.better, job: j}
 	if j.Hold != "" && devicesOf(j) > 1 { // it leaves the hold
 		advice.GPUs = devicesOf(j)
 	}
-	return advice
+	if want.vramGiB == nil {
+		if advice.Select = c.usableSelector(ctx, j, terms, want.guards); advice.Select == "" {
+			return nil
+		}
+		return advice
+	}
+	for _, gib := range want.vramGiB {
+		larger := *j
+		larger.VRAMBytes = gib << 30
+		if advice.Select = c.usableSelector(ctx, &larger, terms, want.guards); advice.Select == "" {
+			continue
+		}
+		advice.VRAM = fmt.Sprint(gib, "G")
+		if advice.Select == strings.TrimSuffix(j.Selector, ","+model.ContainerLabel) {
+			advice.Select = ""
+		}
+		return advice
+	}
+	return nil
+}
+
+// usableSelector returns a selector with the terms and the guards that matter, or "" if the job
+// could not run with it.
+func (c Finder) usableSelector(ctx context.Context, j *wire.Job, terms, guards []string) string {
+	if terms == nil {
+		terms = []string{describe.GPULabel}
+	}
+	usable := c.usableDevices(ctx, j, terms)
+	for _, guard := range guards { // only one that excludes a device is worth its words
+		guarded := append(slices.Clone(terms), guard)
+		if fewer := c.usableDevices(ctx, j, guarded); fewer < usable {
+			terms, usable = guarded, fewer
+		}
+	}
+	if usable == 0 {
+		return ""
+	}
+	return strings.Join(terms, ",")
 }
 
 // cure describes the cards on which an error would not occur.
@@ -185,6 +221,7 @@ type cure struct {
 	terms           []string
 	replaces        []string // the labels on which terms of the job no longer apply
 	guards          []string // terms that exclude cards with other problems
+	vramGiB         []int64  // values for --vram, the best first; nil: it does not change
 }
 
 // cure returns false if there is no error, or if it is not known which card would help.
@@ -211,10 +248,16 @@ func (e cardError) cure(cards []wire.Card) (cure, bool) {
 }
 
 func (e cardError) largerCard(card wire.Card) cure {
+	tooSmall := max(card.MemoryGiB, e.neededGiB)
 	out := cure{
 		problem: "ran out of GPU memory (" + card.String() + ")", better: "a larger GPU",
-		terms:    []string{fmt.Sprintf("%s>%dG", describe.GPULabel, max(card.MemoryGiB, e.neededGiB))},
+		terms:    []string{fmt.Sprintf("%s>%dG", describe.GPULabel, tooSmall)},
 		replaces: []string{describe.GPULabel},
+	}
+	if e.statesVRAM || card.Part {
+		// The job would have needed more than it had reached, so prefer a size with headroom.
+		out.better, out.terms = "more GPU memory", nil
+		out.vramGiB = []int64{max(2*card.MemoryGiB, tooSmall+1), tooSmall + 1}
 	}
 	if card.Vendor != "" {
 		out.guards = append(out.guards, "vendor="+card.Vendor)
@@ -305,7 +348,7 @@ func (c Finder) usableDevices(ctx context.Context, j *wire.Job, terms []string) 
 		limit = 0
 	}
 	e, err := c.Client.Explain(ctx, client.ExplainOptions{
-		Selector: strings.Join(terms, ","), Count: devicesOf(j), Hosts: j.Hosts, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs,
+		Selector: strings.Join(terms, ","), Count: devicesOf(j), Hosts: j.Hosts, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs, VRAMBytes: j.VRAMBytes,
 		MaxRuntime: limit, Submitter: j.Submitter, Priority: j.Priority,
 		Preemptible: j.Preemptible, Secrets: len(j.Secrets) > 0, Setup: j.Setup != "",
 	})

@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"rcd/model"
+	"rcd/wire"
 )
 
 // This file finds errors in the output of a job that another card can cure. Programs have no code for them.
@@ -16,6 +19,8 @@ type cardError struct {
 	outOfMemory bool
 	// neededGiB is the size of the allocation that has failed, rounded down; 0: not reported.
 	neededGiB int64
+	// statesVRAM: the job has --vram, which the advice must raise.
+	statesVRAM bool
 
 	noKernel bool
 	// builtFor are the compute capabilities for which the program has kernels, as in sm_75, in ascending order.
@@ -37,13 +42,26 @@ func (q *inquiry) unsuitableGPU() Diagnosis {
 	if lacksGPU && texts.oldDriver.MatchString(strings.ToLower(q.Log)) {
 		found.oldDriver = true
 	}
+	if outgrewPart(q.Job) {
+		found = cardError{outOfMemory: true, neededGiB: int64(q.Job.Used.PeakGPUBytes >> 30)}
+	}
 	if found.noKernel {
 		found.builtFor = supportedCapabilities(q.Log)
 	}
 	if !found.exists() || len(q.Job.Cards) == 0 {
 		return Diagnosis{}
 	}
+	found.statesVRAM = q.Job.VRAMBytes != 0
 	return Diagnosis{Cause: UnsuitableGPU, gpu: found}
+}
+
+// outgrewPart reports whether a job was killed for the GPU memory that it used on a part of a GPU.
+// Its code is the same as for host memory.
+func outgrewPart(j *wire.Job) bool {
+	if j.Code != model.EndOutOfMemory.String() || len(j.Cards) == 0 || j.Used == nil {
+		return false
+	}
+	return j.Cards[0].Part && j.Used.PeakGPUBytes > uint64(j.Cards[0].MemoryGiB)<<30
 }
 
 // cardPatterns match lines in lower case.

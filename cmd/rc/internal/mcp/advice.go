@@ -56,6 +56,12 @@ func cardText(a *diagnosis.CardAdvice) string {
 		return "\n" + textfmt.Line(a.String())
 	}
 	more := ""
+	if a.VRAM != "" {
+		more += fmt.Sprintf(`,"vram":%q`, a.VRAM)
+	}
+	if a.Select != "" {
+		more += fmt.Sprintf(`,"select":%q`, a.Select)
+	}
 	if describe.IsArrayID(a.ID) {
 		more += `,"failed":true`
 	}
@@ -65,7 +71,7 @@ func cardText(a *diagnosis.CardAdvice) string {
 	if a.Resume {
 		more += `,"resume":true`
 	}
-	return fmt.Sprintf("\n%s. Use %s: %s", textfmt.Line(a.Problem), a.Better, next("again", `"job":%q,"select":%q%s`, a.ID, a.Select, more))
+	return fmt.Sprintf("\n%s. Use %s: %s", textfmt.Line(a.Problem), a.Better, next("again", `"job":%q%s`, a.ID, more))
 }
 
 func unusedGPUText(j *wire.Job) string {

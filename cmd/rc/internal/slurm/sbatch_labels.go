@@ -28,7 +28,8 @@ func (d deviceLabels) isGPU() bool { return d[describe.GPULabel] != "" && d[mode
 // inventory is a list of devices.
 type inventory []deviceLabels
 
-// readInventory returns the GPUs and the slots of the cluster.
+// readInventory returns the GPUs and the slots of the cluster. It omits the parts of divided
+// GPUs, which no batch job can get.
 func readInventory(ctx context.Context, api *client.Client) (all inventory, err error) {
 	for _, slots := range []bool{false, true} {
 		views, _, err := api.SelectDevices(ctx, wire.DeviceQuery{Slots: slots}, client.Since{})
@@ -46,7 +47,7 @@ func readInventory(ctx context.Context, api *client.Client) (all inventory, err 
 			if slots {
 				d[model.SlotLabel] = "true"
 			}
-			if !v.NotDeclared {
+			if !v.NotDeclared && v.PartOf == "" {
 				all = append(all, d)
 			}
 		}

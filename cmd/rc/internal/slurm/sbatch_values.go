@@ -118,6 +118,8 @@ func parseGres(text string) (request gpuRequest, err error) {
 	var gpus []string
 	for item := range strings.SplitSeq(text, ",") {
 		switch name, rest, more := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(item, "gres:"), "gres/"), ":"); {
+		case strings.EqualFold(name, "shard"), strings.EqualFold(name, "mps"):
+			return gpuRequest{}, fmt.Errorf("batch jobs get whole GPUs; replace %.40q with gpu:1, or share a GPU with rc run --vram SIZE", item)
 		case !strings.EqualFold(name, "gpu"):
 			return gpuRequest{}, fmt.Errorf("the only resource is gpu[:TYPE][:N]; remove %.40q, or select a label with --constraint", item)
 		case more:
