@@ -32,14 +32,15 @@ type againCmd struct {
 	volumeFlag
 	changesFlag
 
-	Device string `short:"d" placeholder:"DEV" help:"Run on these devices (comma-separated) instead of the original selection."`
-	Select string `placeholder:"SEL" help:"Replace the original device selection with this label selector."`
-	GPUs   int    `name:"gpus" placeholder:"N" help:"Request N GPUs on one host, or 0 for a CPU-only job."`
-	Count  amount `placeholder:"N" help:"Request N devices on one host."`
-	Hosts  amount `placeholder:"N" help:"Run a multi-node job on N hosts."`
-	Mem    string `placeholder:"SIZE" help:"Memory requirement and limit for the job, e.g. 64G."`
-	CPUs   int    `name:"cpus" placeholder:"N" help:"Require a host with at least N CPUs."`
-	In     string `placeholder:"HOLD" help:"Run inside your hold (GPU reservation), given by hold ID or device."`
+	Device string   `short:"d" placeholder:"DEV" help:"Run on these devices (comma-separated) instead of the original selection."`
+	Select string   `placeholder:"SEL" help:"Replace the original device selection with this label selector."`
+	GPUs   int      `name:"gpus" placeholder:"N" help:"Request N GPUs on one host, or 0 for a CPU-only job."`
+	Count  amount   `placeholder:"N" help:"Request N devices on one host."`
+	Hosts  amount   `placeholder:"N" help:"Run a multi-node job on N hosts."`
+	VRAM   vramSize `name:"vram" placeholder:"SIZE" help:"Most GPU memory that the job needs, e.g. 10G, or 0 for a whole GPU."`
+	Mem    string   `placeholder:"SIZE" help:"Memory requirement and limit for the job, e.g. 64G."`
+	CPUs   int      `name:"cpus" placeholder:"N" help:"Require a host with at least N CPUs."`
+	In     string   `placeholder:"HOLD" help:"Run inside your hold (GPU reservation), given by hold ID or device."`
 
 	Name        string        `placeholder:"NAME" help:"Job name, for display and filtering in job lists."`
 	Cwd         string        `placeholder:"DIR" help:"Working directory on the host, or relative to the synced project."`
@@ -146,7 +147,7 @@ func (v *againCmd) changes(a *app, env map[string]string) (*job.Again, error) {
 		Image: ifGiven(a, "image", v.Image), Mounts: ifGiven(a, "mount", slices.DeleteFunc(v.Mount, func(dir string) bool { return dir == "" })),
 		Entrypoint: v.Entrypoint, Pull: ifGiven(a, "pull", v.Pull), Setup: ifGiven(a, "setup", v.Setup), Rebuild: v.Rebuild,
 		DeviceID: v.Device, Selector: v.Select, GPUs: ifGiven(a, "gpus", v.GPUs), Count: int(v.Count), Hosts: int(v.Hosts),
-		MemoryBytes: ifGiven(a, "mem", memory), CPUs: ifGiven(a, "cpus", v.CPUs),
+		MemoryBytes: ifGiven(a, "mem", memory), CPUs: ifGiven(a, "cpus", v.CPUs), VRAMBytes: ifGiven(a, "vram", int64(v.VRAM)),
 		NoWait: v.NoWait && v.In == "", RequestID: v.RequestID,
 	}, Members: client.AgainArrayOptions{Failed: v.Failed, AtOnce: ifGiven(a, "at-once", v.AtOnce), MaxFails: ifGiven(a, "max-fails", v.MaxFails)}}
 	if err := v.changeResults(a, &again.Changes); err != nil {

@@ -212,7 +212,7 @@ func (c *controller) submit(w http.ResponseWriter, r *http.Request) {
 		Submitter: req.Submitter, Priority: req.Priority, Selector: req.Selector, DeviceID: req.DeviceID,
 		MaxRuntimeSeconds: req.MaxRuntimeSeconds, SubmittedAt: now, QueuedAt: &now, State: "queued",
 		Stdio: req.Stdio, SessionSeconds: req.SessionSeconds, Count: req.Count, Retries: req.Retries, Image: req.Image, Mounts: req.Mounts, Notify: req.Notify,
-		NoGPU: req.NoGPU, MemoryBytes: req.MemoryBytes, CPUs: req.CPUs, Entrypoint: req.Entrypoint, Pull: req.Pull, Secrets: req.Secrets,
+		NoGPU: req.NoGPU, MemoryBytes: req.MemoryBytes, VRAMBytes: req.VRAMBytes, CPUs: req.CPUs, Entrypoint: req.Entrypoint, Pull: req.Pull, Secrets: req.Secrets,
 	}}
 	if job.After, job.AfterAny = req.After, req.AfterAny; len(req.After) > 0 {
 		job.Gates = []string{wire.WaitAfter}

@@ -21,6 +21,7 @@ type placementFlags struct {
 	Select string     `placeholder:"SEL" help:"Select GPUs by label, e.g. vram>=40G,rack=r3."`
 	GPUs   gpuCount   `name:"gpus" placeholder:"N" help:"Request N GPUs on one host (filter them with --select), or 0 for a CPU-only job."`
 	Count  amount     `placeholder:"N" help:"Request N devices that match --select on one host."`
+	VRAM   vramSize   `name:"vram" placeholder:"SIZE" help:"Most GPU memory that the job needs, e.g. 10G. The job may then share a GPU."`
 	Mem    memorySize `placeholder:"SIZE" help:"Require this much host memory, e.g. 64G, and kill a command that exceeds it."`
 	CPUs   amount     `name:"cpus" placeholder:"N" help:"Require a host with at least N CPUs."`
 }
@@ -82,6 +83,17 @@ func (m *memorySize) Decode(ctx *kong.DecodeContext) error {
 	return err
 }
 
+// vramSize is the flag --vram, in bytes; 0 for a job that takes whole GPUs.
+type vramSize int64
+
+// Decode reads the size.
+func (m *vramSize) Decode(ctx *kong.DecodeContext) error {
+	word, _ := ctx.Scan.Pop().Value.(string)
+	bytes, err := joboption.ParseVRAM(strings.TrimPrefix(word, "="))
+	*m = vramSize(bytes)
+	return err
+}
+
 // builtins are commands that only a shell has.
 var builtins = []string{"source", ".", "cd", "export", "alias", "eval", "exec", "set", "unset", "ulimit"}
 
@@ -105,7 +117,7 @@ func shellLine(command []string) string {
 
 // complete checks the flags, and sets Select and Count to those of the request.
 func (v *placementFlags) complete(device, image string) error {
-	p := job.Placement{Device: device, Select: v.Select, GPUs: max(int(v.GPUs), 0), NoGPU: v.GPUs == noGPUs, Count: int(v.Count), Image: image}
+	p := job.Placement{Device: device, Select: v.Select, GPUs: max(int(v.GPUs), 0), NoGPU: v.GPUs == noGPUs, Count: int(v.Count), VRAM: int64(v.VRAM), Image: image}
 	err := p.Complete()
 	v.Select, v.Count, v.anyGPU = p.Select, amount(p.Count), p.AnyGPU
 	return err

@@ -248,7 +248,7 @@ func (v *runCmd) Run(a *app) error {
 	}
 	v.warnOfSbatch(a)
 	a.interactive = v.Interactive && !v.Detach && !v.NoStdin && v.each == nil && v.service == nil && term.Interactive()
-	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
+	r, err := v.runner(a, v.As, describe.Requested(&wire.Job{DeviceID: v.Device, Selector: v.Select, NoGPU: v.GPUs == noGPUs, VRAMBytes: int64(v.VRAM), Count: int(v.Count), Hosts: int(v.Hosts)}), v.Timeout)
 	if err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func (v *runCmd) Run(a *app) error {
 	r.useKeyboard(a.interactive)
 	o := r.Complete(client.SubmitOptions{
 		Name: v.Name, DeviceID: v.Device, Selector: v.Select, Command: v.Command, Cwd: v.Cwd, Env: env, Secrets: v.Secret,
-		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs),
+		NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs), VRAMBytes: int64(v.VRAM),
 		Priority: int(v.Priority), MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, NoWait: v.NoWait, RequestID: v.RequestID,
 		Count: int(v.Count), Hosts: int(v.Hosts), Retries: int(v.Retries), Image: v.Image, Mounts: v.Mount, Notify: r.notify,
 		Entrypoint: v.Entrypoint, Pull: v.Pull, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,

@@ -54,7 +54,7 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 		}
 		if all.Explain, err = r.Explain(client.ExplainOptions{
 			Selector: v.Select, MaxRuntime: v.MaxRuntime, Count: int(v.Count), Hosts: int(v.Hosts), Priority: int(v.Priority),
-			NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs), Preemptible: v.Preemptible, Secrets: len(v.Secret) > 0, Setup: v.Setup != "",
+			NoGPU: v.GPUs == noGPUs, MemoryBytes: int64(v.Mem), CPUs: int(v.CPUs), VRAMBytes: int64(v.VRAM), Preemptible: v.Preemptible, Secrets: len(v.Secret) > 0, Setup: v.Setup != "",
 			Advice: v.each == nil, MinRuntime: job.MinRuntime(env), NeverPreemptible: v.Keep != 0 || v.TTY || !v.NoStdin && !v.Detach && term.StdinIsData(),
 		}); err != nil {
 			return err
@@ -66,7 +66,11 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	} else if e == nil {
 		return nil
 	}
-	fmt.Fprintf(r.app.stdout, "selector: %s\nmatching (%d):\n", human.FirstOf(e.Selector, "any slot"), len(e.Matching))
+	fmt.Fprintf(r.app.stdout, "selector: %s\n", human.FirstOf(e.Selector, "any slot"))
+	if e.VRAMBytes != 0 {
+		fmt.Fprintf(r.app.stdout, "GPU memory: %s\n", model.FormatMemory(e.VRAMBytes))
+	}
+	fmt.Fprintf(r.app.stdout, "matching (%d):\n", len(e.Matching))
 	state := func(i int) string { return e.Availability[e.Matching[i]].Text() }
 	if term.OnTerminal(r.app.stdout) {
 		rows := describe.ByText(e.Matching, state)

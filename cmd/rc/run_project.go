@@ -105,7 +105,7 @@ func (a *app) projectSecretFile(name string) string {
 func (v *runCmd) options() project.Options {
 	return project.Options{
 		Sync: v.Sync, Setup: v.Setup, LocalPackages: v.LocalPackages, Results: v.Results, Fetch: v.Fetch, EnvFiles: v.EnvFile,
-		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
+		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, VRAM: int64(v.VRAM), Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
 		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge, Mirror: v.Mirror, MirrorHome: v.MirrorHome, Interactive: v.Interactive,
@@ -115,7 +115,7 @@ func (v *runCmd) options() project.Options {
 // setOptions is the reverse of options. The files with variables have been read.
 func (v *runCmd) setOptions(o project.Options) {
 	v.Sync, v.Results, v.Fetch = o.Sync, o.Results, o.Fetch
-	v.placementFlags = placementFlags{Select: o.Select, GPUs: gpuCount(o.GPUs), Count: amount(o.Count), Mem: memorySize(o.Memory), CPUs: amount(o.CPUs)}
+	v.placementFlags = placementFlags{Select: o.Select, GPUs: gpuCount(o.GPUs), Count: amount(o.Count), VRAM: vramSize(o.VRAM), Mem: memorySize(o.Memory), CPUs: amount(o.CPUs)}
 	v.Hosts, v.Retries = amount(o.Hosts), o.Retries
 	v.Image, v.Pull = o.Image, o.Pull
 	v.MaxRuntime, v.GraceSignal = o.MaxRuntime, graceSignal(o.GraceSignal)

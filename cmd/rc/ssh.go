@@ -65,7 +65,7 @@ func (v *sshCmd) Run(a *app) error {
 		return v.connect(a, files)
 	case v.TTL != 0:
 		return v.reserve(a, words)
-	case v.Select != "" || v.GPUs != 0 || v.Count > 0 || v.Mem > 0 || v.CPUs > 0:
+	case v.Select != "" || v.GPUs != 0 || v.Count > 0 || v.VRAM > 0 || v.Mem > 0 || v.CPUs > 0:
 		return refuse("to reserve a device for the session, add --ttl, e.g. --ttl 4h")
 	}
 	name := human.FirstOf(v.Hold, a.env(holdIDEnv)) // of rc hold --session

@@ -207,7 +207,7 @@ func flagName(flag *kong.Flag) string {
 // topics sorts the flags of the commands that have a brief. A flag has the same topic in all commands.
 var topics = []struct{ title, flags string }{
 	{"Service", "ready yield-after share"},
-	{"Devices", "device select gpus count hosts mem cpus in explain"},
+	{"Devices", "device select gpus count hosts vram mem cpus in explain"},
 	{"Environment", "sync volume ignore-changes setup local-packages rebuild cwd env env-file secret unset"},
 	{"Project", "profile without"},
 	{"Results", "mirror mirror-home fetch results no-results from resume saved"},

@@ -175,7 +175,7 @@ func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) erro
 	for id := range strings.SplitSeq(o.DeviceID, ",") {
 		id = strings.TrimSpace(id)
 		if _, err := r.Client.Describe(ctx, id); failure.CodeOf(err) == failure.ExitNotFound {
-			return rejection("unknown_device", fmt.Sprintf("no such device %q; see: rc devices", id))
+			return rejection("unknown_device", failure.Of(err).Message)
 		} else if err != nil {
 			return err
 		}
@@ -191,7 +191,7 @@ func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) erro
 func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) error {
 	e, err := r.Client.Explain(ctx, client.ExplainOptions{
 		Selector: o.Selector, MaxRuntime: o.MaxRuntime, Count: o.Count, Hosts: o.Hosts, Submitter: r.Submitter,
-		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, Preemptible: o.Preemptible, Setup: o.Setup != "",
+		NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, VRAMBytes: o.VRAMBytes, Preemptible: o.Preemptible, Setup: o.Setup != "",
 	})
 	switch {
 	case err != nil:
@@ -200,7 +200,7 @@ func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) err
 		return nil
 	case e.Reasons[0].Code == wire.WaitNoneTolerates:
 		return rejection("runtime_above_ceiling", e.Reasons[0].Message)
-	case hasRequirements(o) && (!r.AnyGPU || r.clusterHasGPU(ctx)):
+	case len(e.Parts) > 0, hasRequirements(o) && (!r.AnyGPU || r.clusterHasGPU(ctx)):
 		return rejection(failure.CodeNoMatch, e.Reasons[0].Message)
 	case r.AnyGPU || o.Count > 1 || o.Hosts > 1:
 		return nil // the submission falls back to any device, or reports the device count

@@ -45,6 +45,9 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := checkUndivided(id, devices); err != nil {
+		return "", err
+	}
 	var fit []string
 	for _, d := range devices {
 		if d.Device.ID == id {
@@ -62,6 +65,15 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 		return fit[0], nil
 	}
 	return "", &failure.Usage{Text: fmt.Sprintf("%q matches several devices (%s); use a longer prefix", id, strings.Join(fit[:min(len(fit), MaxNamed)], ", "))}
+}
+
+// checkUndivided returns an error if id is not among the devices, but parts of that GPU are.
+func checkUndivided(id string, devices []wire.DeviceView) error {
+	part := slices.IndexFunc(devices, func(d wire.DeviceView) bool { return d.PartOf == id })
+	if part < 0 || slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return d.Device.ID == id }) {
+		return nil
+	}
+	return failure.NotFound(wire.DividedText(id, devices[part].Device.ID))
 }
 
 // Abbreviates reports whether a word is a prefix of the ID of a device that does not end inside a number.
@@ -90,15 +102,22 @@ func (c Cluster) unknownDevice(ctx context.Context, id string) error {
 }
 
 // MatchingDevices returns the devices or slots that match a selector, after a change as described by since.
-func (c Cluster) MatchingDevices(ctx context.Context, selector string, slots bool, since client.Since) ([]wire.DeviceView, uint64, error) {
+// They include parts of GPUs, unless the selector has a condition on vram, which means a whole GPU.
+func (c Cluster) MatchingDevices(ctx context.Context, text string, slots bool, since client.Since) ([]wire.DeviceView, uint64, error) {
 	// Explain cannot wait for a change.
 	_, index, err := c.Client.SelectDevices(ctx, wire.DeviceQuery{Slots: slots, Limit: 1}, since)
 	if err != nil {
 		return nil, 0, err
 	}
-	e, err := c.Client.Explain(ctx, client.ExplainOptions{Selector: selector, NoGPU: slots})
-	if err != nil || len(e.Matching) == 0 {
+	e, err := c.Client.Explain(ctx, client.ExplainOptions{Selector: text, NoGPU: slots})
+	if err != nil {
 		return nil, index, err
+	}
+	if !selectsMemory(text) {
+		e.Matching = append(e.Matching, e.Parts...)
+	}
+	if len(e.Matching) == 0 {
+		return nil, index, nil
 	}
 	q := wire.DeviceQuery{Slots: slots}
 	if len(e.Matching) <= wire.MaxRowIDs && len(strings.Join(e.Matching, ",")) <= maxIDBytes {
@@ -130,6 +149,9 @@ func (c Cluster) deviceNamed(ctx context.Context, id string) (wire.DeviceView, e
 
 // noSuchDevice returns the error for an unknown device, with the nearest name.
 func noSuchDevice(id string, devices []wire.DeviceView) error {
+	if err := checkUndivided(id, devices); err != nil {
+		return err
+	}
 	var names []string
 	for _, d := range devices {
 		names = append(names, d.Device.ID)

@@ -92,11 +92,11 @@ func (c Cluster) volumeHost(ctx context.Context, o client.SubmitOptions, writer 
 			preferDevices(j.DeviceID)
 		}
 	}
-	request := client.ExplainOptions{Selector: cmp.Or(o.Selector, describe.GPULabel), Count: o.Count, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs}
+	request := client.ExplainOptions{Selector: cmp.Or(o.Selector, describe.GPULabel), Count: o.Count, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs, VRAMBytes: o.VRAMBytes}
 	if e, err := c.Client.Explain(ctx, request); err == nil {
 		preferDevices(e.Matching...)
 	}
-	prefer(func(h wire.Host) bool { return len(h.Devices) >= o.Count })
+	prefer(func(h wire.Host) bool { return len(h.Devices)-h.Parts >= o.Count || o.Count <= 1 })
 	prefer(func(h wire.Host) bool { return h.State == wire.HostReady })
 	prefer(IsThisMachine)
 	prefer(func(h wire.Host) bool { return h.Group == "" })

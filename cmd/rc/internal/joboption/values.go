@@ -78,6 +78,14 @@ func ParseMemory(text string) (int64, error) {
 	return bytes, err
 }
 
+// ParseVRAM is ParseMemory for the GPU memory of a job. It also accepts 0, for whole GPUs.
+func ParseVRAM(text string) (int64, error) {
+	if bytes, err := typed.Size(text); err != nil || bytes == 0 {
+		return 0, err
+	}
+	return ParseMemory(text)
+}
+
 // CheckLimit returns an error for a time limit that is too short; 0 means no limit.
 func CheckLimit(flag string, d time.Duration) error {
 	if d != 0 && d < time.Second {

@@ -29,6 +29,7 @@ type AgainArgs struct {
 	Device     string            `json:"device,omitempty" jsonschema:"New device."`
 	Select     string            `json:"select,omitempty" jsonschema:"New selector, such as vram>=80G."`
 	GPUs       *int              `json:"gpus,omitempty" jsonschema:"New GPU count; 0 for none."`
+	VRAM       string            `json:"vram,omitempty" jsonschema:"New GPU memory; 0 for a whole GPU."`
 	Mem        string            `json:"mem,omitempty" jsonschema:"New memory limit, such as 64G."`
 	CPUs       *int              `json:"cpus,omitempty" jsonschema:"New minimum host CPU count."`
 	In         string            `json:"in,omitempty" jsonschema:"ID of your hold to run in."`
@@ -77,6 +78,13 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	}
 	if c, err = in.changeResults(c); err != nil {
 		return nil, err
+	}
+	if in.VRAM != "" {
+		size, err := vramArg(in.VRAM)
+		if err != nil {
+			return nil, err
+		}
+		c.VRAMBytes = &size
 	}
 	if in.Mem != "" {
 		size, err := typed.Size(in.Mem)

@@ -354,8 +354,10 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 	place.Image = in.Image
 	ttl, err := timeArg("ttl", in.TTL)
 	memory, badMemory := in.memory()
+	vram, badVRAM := vramArg(in.VRAM)
+	place.VRAM = vram
 	if err == nil {
-		err = cmp.Or(job.CheckHold(ttl, in.Reason), badMemory, place.Complete())
+		err = cmp.Or(job.CheckHold(ttl, in.Reason), badMemory, badVRAM, place.Complete())
 	}
 	if err != nil {
 		return nil, err
@@ -369,7 +371,7 @@ func (t *Tools) Hold(ctx context.Context, in HoldArgs, progress func(string)) (*
 			h.Session = job.DefaultSession
 		}
 		if err := h.Submit(h.Complete(in.with(client.SubmitOptions{
-			DeviceID: place.Device, Selector: place.Select, Count: place.Count, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs,
+			DeviceID: place.Device, Selector: place.Select, Count: place.Count, NoGPU: in.NoGPU, MemoryBytes: memory, CPUs: in.CPUs, VRAMBytes: vram,
 			Kind: describe.KindHold, Name: in.Name, Reason: in.Reason, MaxRuntime: ttl, RequestID: o.requestID,
 		}))); err != nil {
 			return err

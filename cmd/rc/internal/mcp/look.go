@@ -152,6 +152,9 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	listed := map[wire.Availability][]string{}
 	for _, d := range slices.Concat(o.Free, o.Outside) {
 		a, note := wire.AvailabilityOf(&d), memoryOf(d.Device)
+		if d.PartOf != "" {
+			note += " part, only with vram"
+		}
 		switch a {
 		case wire.DeviceForeign:
 			note += ", belongs to group " + d.Group
@@ -217,6 +220,7 @@ type PlaceArgs struct {
 	Select string `json:"select,omitempty" jsonschema:"Select devices by their labels instead, such as vram>=40G."`
 	GPUs   int    `json:"gpus,omitempty" jsonschema:"Number of GPUs on one host. Default: 1."`
 	NoGPU  bool   `json:"no_gpu,omitempty" jsonschema:"Use a CPU slot instead of a GPU. select then chooses the host."`
+	VRAM   string `json:"vram,omitempty" jsonschema:"Most GPU memory needed, such as 10G. The job may then share a GPU."`
 	Mem    string `json:"mem,omitempty" jsonschema:"Required host memory, such as 64G. A command that exceeds it is killed."`
 	CPUs   int    `json:"cpus,omitempty" jsonschema:"Minimum host CPU count."`
 }
@@ -229,6 +233,15 @@ func (p PlaceArgs) memory() (int64, error) {
 	bytes, err := joboption.ParseMemory(p.Mem)
 	if err != nil {
 		return 0, &failure.Usage{Text: "mem: " + err.Error()}
+	}
+	return bytes, nil
+}
+
+// vramArg returns the argument vram in bytes, or 0.
+func vramArg(text string) (int64, error) {
+	bytes, err := joboption.ParseVRAM(cmp.Or(text, "0"))
+	if err != nil {
+		return 0, &failure.Usage{Text: "vram: " + err.Error()}
 	}
 	return bytes, nil
 }
@@ -268,7 +281,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		r.AnyGPU = place.AnyGPU
 		r.Volumes, r.VolumeSources = p.Volumes, p.VolumeSources
 		e, err := r.Explain(client.ExplainOptions{
-			Selector: place.Select, Count: place.Count, MaxRuntime: p.MaxRuntime, NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs, Advice: true,
+			Selector: place.Select, Count: place.Count, MaxRuntime: p.MaxRuntime, NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs, VRAMBytes: p.VRAM, Advice: true,
 			Hosts: p.Hosts, Priority: p.Priority, Preemptible: p.Preemptible, NeverPreemptible: p.Keep != 0, MinRuntime: job.MinRuntime(p.env()),
 			Secrets: len(t.secrets.names) > 0, Setup: p.Setup != "",
 		})

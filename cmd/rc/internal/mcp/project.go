@@ -37,15 +37,16 @@ type plan struct {
 func (t *Tools) plan(in RunArgs) (*plan, error) {
 	maxRuntime, badTime := timeArg("max_runtime", in.MaxRuntime)
 	memory, badMemory := in.memory()
+	vram, badVRAM := vramArg(in.VRAM)
 	end, badEnd := in.withEnd(client.SubmitOptions{})
-	if err := cmp.Or(badTime, badMemory, badEnd, in.checkFiles(in.Sync)); err != nil {
+	if err := cmp.Or(badTime, badMemory, badVRAM, badEnd, in.checkFiles(in.Sync)); err != nil {
 		return nil, err
 	}
 	p := &plan{Request: project.Request{
 		Dir: in.Sync, Profile: in.Profile, Without: in.Without, Env: in.Env, VolumeFlags: in.Volume, Tool: true, Listed: t.secrets.names,
 		In: in.In != "", Device: in.Device != "", Each: in.isArray(), NoResults: in.NoResults != nil && *in.NoResults,
 		Options: project.Options{
-			Sync: in.Sync, Results: in.Results, Fetch: in.Fetch != nil && *in.Fetch, GPUs: in.GPUs, Select: in.Select, Memory: memory, CPUs: in.CPUs, Image: in.Image, Pull: in.Pull,
+			Sync: in.Sync, Results: in.Results, Fetch: in.Fetch != nil && *in.Fetch, GPUs: in.GPUs, Select: in.Select, VRAM: vram, Memory: memory, CPUs: in.CPUs, Image: in.Image, Pull: in.Pull,
 			MaxRuntime: maxRuntime, Requeue: end.Requeue, Preemptible: end.Preemptible, Keep: end.Keep, Mirror: in.Mirror != nil && *in.Mirror,
 		},
 	}}
@@ -61,7 +62,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 	if in.NoGPU {
 		p.GPUs = joboption.NoGPUs
 	}
-	for key, given := range map[string]bool{"requeue": in.Requeue != nil, "preemptible": in.Preemptible != nil, "keep": in.Keep != "", "fetch": in.Fetch != nil, "mirror": in.Mirror != nil} {
+	for key, given := range map[string]bool{"requeue": in.Requeue != nil, "preemptible": in.Preemptible != nil, "keep": in.Keep != "", "vram": in.VRAM != "", "fetch": in.Fetch != nil, "mirror": in.Mirror != nil} {
 		if given {
 			p.Zero = append(p.Zero, key)
 		}
@@ -80,7 +81,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 // placement returns the devices of the job, before Complete.
 func (p *plan) placement(in PlaceArgs) job.Placement {
 	place := in.placement()
-	place.Select, place.Count, place.Image = p.Select, p.Count, p.Image
+	place.Select, place.Count, place.VRAM, place.Image = p.Select, p.Count, p.VRAM, p.Image
 	if in.GPUs == 0 && !in.NoGPU {
 		place.GPUs, place.NoGPU = max(p.GPUs, 0), p.GPUs == joboption.NoGPUs
 	}
@@ -93,7 +94,7 @@ func (p *plan) submitOptions(in RunArgs, place job.Placement) (client.SubmitOpti
 	return in.withResults(in.with(client.SubmitOptions{
 		Name: in.Name, Command: []string{"bash", "-c", in.Command}, Cwd: in.Cwd, Env: p.env(),
 		DeviceID: place.Device, Selector: place.Select, Count: place.Count, Hosts: p.Hosts, Hold: in.In,
-		NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs,
+		NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs, VRAMBytes: p.VRAM,
 		MaxRuntime: p.MaxRuntime, Priority: p.Priority, After: in.After, AfterAny: in.AfterAny,
 		Retries: p.Retries, Requeue: p.Requeue, Preemptible: p.Preemptible, Keep: p.Keep, Merge: p.Merge,
 		Setup: p.Setup, Rebuild: in.Rebuild, Survive: (p.Requeue || p.Preemptible) && !p.report.Sets("retries"),

@@ -28,6 +28,8 @@ func TestResultsHaveTheWarningsOfTheVerbs(t *testing.T) {
 		switch j, known := jobs[r.URL.Path]; {
 		case known:
 			err = json.NewEncoder(w).Encode(wire.JobView{Job: j})
+		case r.URL.Path == "/v1/explain":
+			err = json.NewEncoder(w).Encode(wire.Explain{})
 		case r.Method == http.MethodPost:
 			var in wire.SubmitRequest
 			if json.NewDecoder(r.Body).Decode(&in) != nil || in.Selector == "vram" {

@@ -26,7 +26,7 @@ const service trait = "service"
 
 // excludes lists the traits that a submit refuses together, each pair once.
 var excludes = map[trait][]trait{
-	"in":          {keySelect, keyGPUs, keyCount, keyHosts, "retries", "requeue", "preemptible", "keep", "priority"},
+	"in":          {keySelect, keyGPUs, keyCount, keyVRAM, keyHosts, "retries", "requeue", "preemptible", "keep", "priority"},
 	"device":      {keySelect, keyGPUs, keyCount, keyHosts},
 	"tty":         {manyHosts, "requeue", "preemptible"},
 	stdin:         {"requeue", "preemptible"},
@@ -36,7 +36,7 @@ var excludes = map[trait][]trait{
 	"each":        {manyHosts, "keep"},
 	"no-results":  {keyResults},
 	keyGPUs:       {keyCount},
-	noGPU:         {manyHosts, gpuSelector},
+	noGPU:         {manyHosts, gpuSelector, keyVRAM},
 	"keep":        {"preemptible", manyHosts},
 }
 

@@ -29,6 +29,7 @@ type Options struct {
 	GPUs        int // or joboption.NoGPUs
 	Count       int
 	Select      string
+	VRAM        int64 // bytes
 	Memory      int64 // bytes
 	CPUs        int
 	Hosts       int
@@ -62,6 +63,7 @@ const (
 	keyGPUs    = "gpus"
 	keyCount   = "count"
 	keySelect  = "select"
+	keyVRAM    = "vram"
 	keyHosts   = "hosts"
 	keyImage   = "image"
 	keyPull    = "pull"
@@ -93,6 +95,7 @@ var options = []option{
 	single(keyGPUs, func(o *Options) *int { return &o.GPUs }, joboption.ParseGPUs, func(n int) string { return strconv.Itoa(max(n, 0)) }),
 	single(keyCount, func(o *Options) *int { return &o.Count }, joboption.ParseAmount, strconv.Itoa),
 	joined(keySelect, func(o *Options) *string { return &o.Select }, parseSelector),
+	single(keyVRAM, func(o *Options) *int64 { return &o.VRAM }, joboption.ParseVRAM, model.FormatMemory),
 	single("mem", func(o *Options) *int64 { return &o.Memory }, joboption.ParseMemory, model.FormatMemory),
 	single("cpus", func(o *Options) *int { return &o.CPUs }, joboption.ParseAmount, strconv.Itoa),
 	single(keyHosts, func(o *Options) *int { return &o.Hosts }, joboption.ParseAmount, strconv.Itoa),

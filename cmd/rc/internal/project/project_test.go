@@ -71,6 +71,7 @@ const everyKey = `defaults:
   select: vram>=80G,rack=r3 # a comment
   mem: 64G
   cpus: "4"
+  vram: 10G
   image: pytorch/pytorch:2.10
   pull: Always
   max-runtime: 1:30:00
@@ -85,7 +86,7 @@ profiles:
 `
 
 func TestEachEditorSavesTheSameOptions(t *testing.T) {
-	want := Options{Sync: "src", Setup: "pip install -e '.[train]'", Fetch: true, Mirror: true, Results: []string{"out", "logs"}, EnvFiles: []string{".env"}, GPUs: 8, Select: "vram>=80G,rack=r3", Memory: 64 << 30, CPUs: 4,
+	want := Options{Sync: "src", Setup: "pip install -e '.[train]'", Fetch: true, Mirror: true, Results: []string{"out", "logs"}, EnvFiles: []string{".env"}, GPUs: 8, Select: "vram>=80G,rack=r3", VRAM: 10 << 30, Memory: 64 << 30, CPUs: 4,
 		Image: "pytorch/pytorch:2.10", Pull: "always", MaxRuntime: 90 * time.Minute, Retries: 10, Requeue: true, GraceSignal: "USR1@2m", Keep: 15 * time.Minute,
 		Priority: -3, Notify: "me,bob"}
 	wide := Options{Hosts: 2, Count: 2, Preemptible: true, GraceSignal: "TERM@30s", Notify: "me", Merge: true, Interactive: true, MirrorHome: true, LocalPackages: true}
