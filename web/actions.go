@@ -1,18 +1,22 @@
 package web
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"rcd/client"
+	"rcd/internal/typed"
 	"rcd/wire"
 )
 
 type newHoldPage struct {
-	Request string // ID, so that a double click takes one device
-	Device  string // selected
-	Free    []string
+	Request  string // ID, so that a double click takes one device
+	Device   string // selected
+	Free     []string
+	HasParts bool // a GPU of the cluster is divided
 }
 
 func (v *visit) newHold() (any, error) {
@@ -20,6 +24,7 @@ func (v *visit) newHold() (any, error) {
 	p := newHoldPage{Device: v.r.URL.Query().Get("device"), Request: client.NewRequestID()}
 	devices, err := v.Devices(v.ctx)
 	for _, d := range devices {
+		p.HasParts = p.HasParts || d.PartOf != ""
 		if canTake(&d) || d.Device.ID == p.Device {
 			p.Free = append(p.Free, d.Device.ID)
 		}
@@ -108,15 +113,19 @@ func (v *visit) hold() (string, error) {
 	if v.name == "" {
 		return "", badForm("Your token has no name, so a hold would have no owner. Ask an administrator for a token with your name.")
 	}
+	vram, err := typed.Size(cmp.Or(strings.TrimSpace(v.r.PostFormValue("vram")), "0"))
+	if err != nil {
+		return "", badForm("Enter the GPU memory as a size, such as 10G, or leave it empty for a whole GPU.")
+	}
 	o := client.SubmitOptions{
 		RequestID: v.r.PostFormValue("request"), Kind: "hold", Submitter: v.name, DeviceID: v.r.PostFormValue("device"), Reason: v.r.PostFormValue("reason"),
-		MaxRuntime: time.Duration(hours * float64(time.Hour)),
+		MaxRuntime: time.Duration(hours * float64(time.Hour)), VRAMBytes: vram,
 	}
 	if o.DeviceID == "" {
 		o.Selector = anyGPU
 	}
 	j, err := v.Submit(v.ctx, o)
-	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Code == "no_matching_device" && o.Selector != "" {
+	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Code == "no_matching_device" && o.Selector != "" && vram == 0 && !v.hasParts() {
 		o.Selector = withoutGPU
 		j, err = v.Submit(v.ctx, o)
 	}
@@ -124,6 +133,12 @@ func (v *visit) hold() (string, error) {
 		return "", err
 	}
 	return pathOf("jobs", j.ID), nil
+}
+
+// hasParts reports whether a GPU of the cluster is known to be divided.
+func (v *visit) hasParts() bool {
+	e, err := v.Explain(v.ctx, client.ExplainOptions{Selector: anyGPU})
+	return err == nil && len(e.Parts) > 0
 }
 
 func badForm(text string) error {

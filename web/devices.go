@@ -31,14 +31,15 @@ func (h *hostGroup) show(a activity, now time.Time) {
 }
 
 type devicesPage struct {
-	Racks       []rackGroup
-	HasRacks    bool
-	Free, Total int
-	Foreign     int // those that would be free, but are for other groups
-	Text        string
-	OnlyFree    bool
-	MayHold     bool
-	Partial     bool // the use of some GPUs was not requested
+	Racks            []rackGroup
+	HasRacks         bool
+	Free, Total      int
+	Foreign          int // those that would be free, but are for other groups
+	FreeParts, Parts int // of divided GPUs; they are not in the other counts
+	Text             string
+	OnlyFree         bool
+	MayHold          bool
+	Partial          bool // the use of some GPUs was not requested
 }
 
 // devices lists the devices by rack and host, with a filter for a text in their names, labels and jobs.
@@ -58,19 +59,18 @@ func (v *visit) devices() (any, error) {
 		return nil, err
 	}
 	var devices []wire.DeviceView
+	var whole, parts wire.DeviceCounts
 	for _, h := range hosts {
 		p.HasRacks = p.HasRacks || h.Rack != ""
 		h.DiskTrouble = troubles[h.Name]
 		all := h.Devices
 		h.Devices = nil
 		for _, d := range all {
-			p.Total++
 			a := wire.AvailabilityOf(&d)
-			if a == wire.DeviceFree {
-				p.Free++
-			}
-			if a == wire.DeviceForeign {
-				p.Foreign++
+			if d.PartOf != "" {
+				parts.Add(a)
+			} else {
+				whole.Add(a)
 			}
 			if (a == wire.DeviceFree || !p.OnlyFree) && matches(&d, p.Text) {
 				h.Devices = append(h.Devices, d)
@@ -81,6 +81,8 @@ func (v *visit) devices() (any, error) {
 			shown, devices = append(shown, h), append(devices, h.Devices...)
 		}
 	}
+	p.Free, p.Total, p.Foreign = whole.Of(wire.DeviceFree), whole.Total, whole.Foreign
+	p.FreeParts, p.Parts = parts.Of(wire.DeviceFree), parts.Total
 	a := v.activityOf(devices, timeline)
 	for i := range shown {
 		shown[i].show(a, v.now())

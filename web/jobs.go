@@ -185,6 +185,21 @@ func (v *visit) search() (any, error) {
 
 // requested describes the devices for which a job waits.
 func requested(j *wire.Job) string {
+	if j.VRAMBytes == 0 {
+		return requestedDevices(j)
+	}
+	memory := model.FormatMemory(j.VRAMBytes) + " of GPU memory"
+	with := *j
+	if j.DeviceID == "" {
+		with.Selector = cmp.Or(j.Selector, anyGPU) // the API needs no selector with GPU memory
+	}
+	if with.Selector == anyGPU && max(j.Count, j.Hosts) <= 1 {
+		return memory
+	}
+	return requestedDevices(&with) + " (" + memory + ")"
+}
+
+func requestedDevices(j *wire.Job) string {
 	n, hosts := max(j.Count, 1), ""
 	if j.Hosts > 1 {
 		hosts = fmt.Sprintf(" on each of %d hosts", j.Hosts)

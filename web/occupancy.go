@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -40,6 +42,8 @@ func occupancyOf(d *wire.DeviceView) occupancy {
 		o.Cause = d.QuarantineReason
 	case d.NotDeclared:
 		o.Cause = "its host no longer reports it"
+	case d.BlockedBy != "":
+		o.Cause = "waits for the job on " + d.BlockedBy + ", which uses the same GPU"
 	case o.State == wire.DeviceUsedOutside:
 		o.Process = d.UsedOutside
 	case o.State == wire.DeviceFull:
@@ -86,7 +90,10 @@ type deviceLine struct {
 }
 
 // hardware is the kind of a device, from its labels. What they lack is "".
-type hardware struct{ Model, Memory string }
+type hardware struct {
+	Model, Memory string
+	Part          bool // of a divided GPU; Memory is that of the part
+}
 
 func hardwareOf(labels []wire.Label) hardware {
 	values := map[string]string{}
@@ -96,6 +103,7 @@ func hardwareOf(labels []wire.Label) hardware {
 		}
 	}
 	h := hardware{Model: strings.TrimSpace(cmp.Or(values["model"], values["gpu"]) + " " + values["profile"]), Memory: values["vram"]}
+	_, h.Part = values[model.PartLabel]
 	for unit, shift := range map[string]int{"M": 20, "G": 30} {
 		if number, found := strings.CutSuffix(values["vram"], unit); found {
 			if n, err := strconv.ParseUint(number, 10, 32); err == nil {
@@ -174,11 +182,12 @@ func (a activity) groupsOf(devices []wire.DeviceView, now time.Time) (groups []d
 	return groups
 }
 
-// byNumber sorts gpu2 before gpu10.
+// byNumber sorts gpu2 before gpu10, and parts in the place of their GPU.
 func byNumber(a, b wire.DeviceView) int {
-	x, y := a.Device.Name, b.Device.Name
 	const digits = "0123456789"
-	return cmp.Or(strings.Compare(strings.TrimRight(x, digits), strings.TrimRight(y, digits)), len(x)-len(y), strings.Compare(x, y))
+	numerically := func(x, y string) int { return cmp.Or(len(x)-len(y), strings.Compare(x, y)) }
+	x, y := cmp.Or(a.PartOf, a.Device.ID), cmp.Or(b.PartOf, b.Device.ID)
+	return cmp.Or(strings.Compare(strings.TrimRight(x, digits), strings.TrimRight(y, digits)), numerically(x, y), numerically(a.Device.Name, b.Device.Name))
 }
 
 // inventory returns the hardware of devices, such as "8 × NVIDIA H200, 140.4 GiB", and whether all are the same.
@@ -193,7 +202,10 @@ func inventory(devices []wire.DeviceView) (text string, uniform bool) {
 	}
 	var parts []string
 	for _, h := range kinds {
-		if name := strings.Trim(h.Model+", "+h.Memory, ", "); name != "" {
+		switch name := strings.Trim(h.Model+", "+h.Memory, ", "); {
+		case h.Part:
+			parts = append(parts, fmt.Sprintf("%s of %s, %s each", textfmt.Count(count[h], "part"), cmp.Or(h.Model, "a GPU"), h.Memory))
+		case name != "":
 			parts = append(parts, fmt.Sprintf("%d × %s", count[h], name))
 		}
 	}

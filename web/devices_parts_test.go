@@ -1,0 +1,52 @@
+package web
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+func TestPagesDoNotCountPartsAsGPUs(t *testing.T) {
+	device := func(name, vram, partOf string) wire.DeviceView {
+		labels := []wire.Label{{Key: "model", Value: "A100"}, {Key: "vram", Value: vram}}
+		if partOf != "" {
+			labels = append(labels, wire.Label{Key: model.PartLabel, Value: "true"})
+		}
+		return wire.DeviceView{Device: wire.Device{ID: "box0:" + name, Host: "box0", Name: name, State: "ready", Labels: labels}, PartOf: partOf}
+	}
+	part, blocked := device("gpu0-1of2", "38G", "box0:gpu0"), device("gpu0-2of2", "38G", "box0:gpu0")
+	blocked.BlockedBy = "box0:gpu0"
+	bodies := lab(1, 1, 1)
+	bodies["/v1/devices"] = []wire.DeviceView{part, blocked, device("gpu1", "80G", "")}
+	bodies["/v1/devices/box0:gpu0-1of2/describe"] = wire.Describe{DeviceView: part}
+	bodies["/v1/hosts"] = []wire.Host{{Name: "box0", Devices: []string{"box0:gpu0-1of2", "box0:gpu0-2of2", "box0:gpu1"}, Parts: 2}}
+	bodies["/v1/status"] = wire.Status{
+		Devices: wire.DeviceCounts{Total: 3, Free: 2, Claimed: 1},
+		Divided: &wire.DividedCounts{Whole: wire.DeviceCounts{Total: 1, Free: 1}, Parts: wire.DeviceCounts{Total: 2, Free: 1, Claimed: 1}},
+	}
+	api := &fakeAPI{bodies: bodies}
+	b := open(t, api, false)
+	for path, wanted := range map[string][]string{
+		"/":                       {"1 of 1 device free", "1 of 2 GPU parts free"},
+		"/devices":                {"1 of 1 device free; 1 of 2 GPU parts free", "2 parts of A100", "1 × A100", "waits for the job on box0:gpu0"},
+		"/devices/box0:gpu0-1of2": {"--vram"},
+		"/cluster":                {"1 &#43; 2 parts"},
+		"/holds/new":              {`name="vram"`},
+	} {
+		_, page := b.get(path)
+		for _, text := range wanted {
+			if !strings.Contains(page, text) {
+				t.Errorf("%s does not contain %q", path, text)
+			}
+		}
+		if path == "/devices" && strings.Index(page, "gpu0-2of2") > strings.Index(page, "box0:gpu1") {
+			t.Error("the parts of gpu0 are listed after gpu1")
+		}
+	}
+	if status, _ := b.post("/holds", url.Values{"hours": {"1"}, "vram": {"lots"}}); status != 400 || api.posted != nil {
+		t.Errorf("a hold with an invalid size: status %d, requests %q", status, api.posted)
+	}
+}
