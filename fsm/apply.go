@@ -234,6 +234,9 @@ func (t *txn) result(a outcome) command.Result {
 		if slices.Contains(t.userPaused, number) {
 			r.UserPaused, r.Message = true, strings.TrimPrefix(j.EndReason, noWaitPrefix)
 		}
+		if slices.Contains(t.skippedShort, number) {
+			r.ShortJobsOnly, r.Message = true, strings.TrimPrefix(j.EndReason, noWaitPrefix)
+		}
 	}
 	if a.array != 0 {
 		r.Array = t.Array(a.array)
@@ -243,7 +246,7 @@ func (t *txn) result(a outcome) command.Result {
 	case (len(a.jobs) > 0 || a.array != 0) && len(r.Jobs) == 0 && r.Array == nil && a.Code == command.OK:
 		r.Code = command.NotFound
 		r.Message = "the request was accepted earlier and its jobs have been pruned; use a new request ID to submit again"
-	case r.Code == command.NotPlaced && !r.UserPaused:
+	case r.Code == command.NotPlaced && !r.UserPaused && !r.ShortJobsOnly:
 		r.Message = "no matching device is free; submit the job without no_wait to queue it"
 	}
 	if a.service != "" && a.Code == command.OK {

@@ -141,6 +141,9 @@ func (t *txn) endNotPlaced() {
 			if why := t.whyNoWaitIsPaused(j); why != "" {
 				reason = why
 				t.userPaused = append(t.userPaused, number)
+			} else if why := t.whyNoWaitSkips(j); why != "" {
+				reason = why
+				t.skippedShort = append(t.skippedShort, number)
 			}
 			t.endJob(j, ending{end: model.EndNoDevice, reason: noWaitPrefix + reason, origin: model.OriginDevice})
 			t.notPlaced = append(t.notPlaced, number)

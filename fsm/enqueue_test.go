@@ -141,7 +141,9 @@ func TestRuntimeIsToleratedWhereAJobLands(t *testing.T) {
 	if waiting.State != model.JobQueued {
 		t.Fatalf("placed on %v", waiting.Devices)
 	}
-	short := l.queued(selecting("rack=r3"))
+	brief := selecting("rack=r3")
+	brief.MaxRuntimeS = 3600
+	short := l.queued(brief)
 	if short.Device() != "box:gpu0" {
 		t.Errorf("the short one is %s on %q", short.State, short.Device())
 	}
@@ -256,7 +258,7 @@ func TestAnArrayIsAllOrNothingAtEveryBound(t *testing.T) {
 func TestAnArrayThatIsNotToWaitKeepsWhatWasPlaced(t *testing.T) {
 	l := box(t)
 	s := selecting("!zz")
-	s.NoWait = true
+	s.NoWait, s.MaxRuntimeS = true, 3600
 	r := l.sent("k", submit(s, s, s))
 	if r.Code != command.NotPlaced || len(r.Jobs) != 3 || r.Message == "" {
 		t.Fatalf("%+v", r)

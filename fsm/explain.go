@@ -29,6 +29,8 @@ type ExplainedDevice struct {
 	WaitDevice
 	CeilingS  int64 // 0: none
 	Tolerates bool  // allows the runtime
+	// ShortJobsOnly: the job skips the device, because it states no time limit.
+	ShortJobsOnly bool
 }
 
 // hypothetical returns the row of a job that would be submitted at nowMS.
@@ -98,7 +100,7 @@ func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 		}
 		matching = append(matching, d)
 		e.Matching = append(e.Matching, id)
-		if d.Free() && v.accessOf(j, d.Host) != model.AccessNone && (j.Pinned != "" || !v.IsFull(d)) {
+		if d.Free() && !s.skips(d) && v.accessOf(j, d.Host) != model.AccessNone && (j.Pinned != "" || !v.IsFull(d)) {
 			e.Free = append(e.Free, id)
 		}
 		if scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) {
@@ -106,6 +108,9 @@ func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 		} else {
 			described = append(described, candidate{device: d, freeMS: v.freeMS(d, nowMS)})
 		}
+	}
+	for _, d := range s.short {
+		described = append(described, candidate{device: d, freeMS: v.freeMS(d, nowMS)})
 	}
 	for _, d := range s.displays {
 		described = append(described, candidate{device: d})
@@ -116,7 +121,7 @@ func (v *View) explain(j *model.Job, f *Forecast, nowMS int64) Explanation {
 	for _, d := range described[:n] {
 		e.Devices = append(e.Devices, ExplainedDevice{
 			WaitDevice: v.waitDevice(d, nowMS), CeilingS: d.device.MaxRuntimeS,
-			Tolerates: scheduler.Tolerates(d.device.MaxRuntimeS, scheduler.Runtime(j)),
+			Tolerates: scheduler.Tolerates(d.device.MaxRuntimeS, scheduler.Runtime(j)), ShortJobsOnly: s.skips(d.device),
 		})
 	}
 	return e

@@ -377,10 +377,10 @@ func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
 // devices in service. sinceMS is 0 if no recorded outage explains the shortage.
 func (v *View) unableSince(j *model.Job) (sinceMS int64, unable bool) {
 	var outages []int64
-	missing, suits := j.PerHost(), v.suitable(j)
+	missing, suits, skips := j.PerHost(), v.suitable(j), v.skippedAsShort(j)
 	for _, d := range v.DevicesOn(j.BoundTo()) {
 		switch {
-		case d.IsSlot() != j.NoGPU, !suits(d), !scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)):
+		case d.IsSlot() != j.NoGPU, !suits(d), skips(d), !scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)):
 		case d.InPool():
 			missing--
 		case len(d.Outages) > 0:

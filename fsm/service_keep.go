@@ -94,7 +94,7 @@ func (t *txn) mayKeep(j *model.Job, id string) bool {
 	if j.Pinned == "" && (d.PausedFor(j.Submitter) || slices.Contains(d.SparedUsers, j.Submitter)) {
 		return false
 	}
-	if t.pauses(d, j) {
+	if t.pauses(d, j) || t.skippedAsShort(j)(d) {
 		return false
 	}
 	return t.suitable(j)(d) && scheduler.Tolerates(d.MaxRuntimeS, scheduler.Runtime(j)) && d.Lacks()&j.Needs() == 0

@@ -33,10 +33,12 @@ type survey struct {
 	unmet           []string // some label keys that currently prevent a match
 	outdated        []string // hosts with a matching device in the pool whose agent is too old for the job
 	barred          barredHosts
-	full            []candidate     // would be free or could be claimed; see View.IsFull
-	displays        []*model.Device // match, but are display cards
-	start           Start           // from the forecast; zero if there is none
-	limit           []WaitReason    // that of the hard limit, if it applies
+	full            []candidate              // would be free or could be claimed; see View.IsFull
+	displays        []*model.Device          // match, but are display cards
+	short           []*model.Device          // match, but are kept for jobs with a time limit
+	skips           func(*model.Device) bool // see View.skippedAsShort
+	start           Start                    // from the forecast; zero if there is none
+	limit           []WaitReason             // that of the hard limit, if it applies
 }
 
 // usable returns the devices that match now and allow the runtime. The caller owns the slice.
@@ -60,7 +62,7 @@ func (s *survey) excludes(d *model.Device) bool {
 
 // survey examines every device. The error is a *selector.Error.
 func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
-	s.view, s.job = v, j
+	s.view, s.job, s.skips = v, j, v.skippedAsShort(j)
 	if j.Pinned == "" {
 		if s.selector, err = v.parseSelector(j.Selector); err != nil {
 			return s, err
@@ -154,6 +156,10 @@ func (v *View) inspect(s *survey, d *model.Device, nowMS int64) {
 		return
 	}
 	if v.bar(s, d) {
+		return
+	}
+	if s.skips(d) {
+		s.short = append(s.short, d)
 		return
 	}
 	switch c := (candidate{device: d, freeMS: v.freeFor(s, d, nowMS)}); {

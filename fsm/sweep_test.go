@@ -175,7 +175,7 @@ func TestJobsOfADeadHostReturnToTheQueue(t *testing.T) {
 	l.ok(register("spare", "s1", spec("g", 0, "rack", "r3")))
 	busy := l.queued(pinned("spare:g"))
 	s := selecting("rack=r3")
-	s.Priority = 3
+	s.Priority, s.MaxRuntimeS = 3, 3600
 	placed := l.queued(s)
 	killed := l.queued(pinned("box:gpu1"))
 	l.ok(&command.JobKill{Job: killed.Number, By: "ann"})

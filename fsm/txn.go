@@ -28,7 +28,9 @@ type txn struct {
 	notPlaced []uint64
 	// userPaused are the jobs of notPlaced that a host with a free device has paused.
 	userPaused []uint64
-	evicted    []string // JobEnqueue.Evicted of the command that runs, sorted
+	// skippedShort are the jobs of notPlaced that skipped a free GPU for lack of a time limit.
+	skippedShort []uint64
+	evicted      []string // JobEnqueue.Evicted of the command that runs, sorted
 	deferred
 	// unknownLevel is the feature level that this entry sets, if this build does not support it, or
 	// 0.

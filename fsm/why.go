@@ -43,6 +43,8 @@ const (
 	WaitDeviceFull WaitCode = "device_full"
 	// WaitDisplay: matching GPUs are display cards, and the job does not select their model.
 	WaitDisplay WaitCode = "display_card"
+	// WaitShortJobsOnly: matching GPUs are kept for jobs that state a short time limit.
+	WaitShortJobsOnly WaitCode = "short_jobs_only"
 	// WaitHostOutdated: the agents of matching devices do not support an option of the job.
 	WaitHostOutdated WaitCode = "host_outdated"
 	// WaitRetrying: the job starts again when it has ended on all of its hosts.
@@ -183,7 +185,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 			reasons = append(reasons, outdated(s.job, s.outdated))
 		}
 		if len(reasons) > 0 {
-			return reasons
+			return append(reasons, s.shortReasons()...)
 		}
 		r := unusable(s)
 		if text := v.unmetRequirement(&s.job.JobSpec); text != "" {
@@ -192,7 +194,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 		if r.Code == WaitNoDevice && len(s.displays) > 0 {
 			r.Message = displayReason(s.displays).Message + ", and no other device matches"
 		}
-		return []WaitReason{r}
+		return append([]WaitReason{r}, s.shortReasons()...)
 	}
 	if s.job.Preemptible {
 		reasons = append(reasons, preemptibleReason)
@@ -214,6 +216,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 		reasons = append(reasons, outdated(s.job, s.outdated))
 	}
 	reasons = append(reasons, s.barred.reasons(s.job)...)
+	reasons = append(reasons, s.shortReasons()...)
 	if len(s.displays) > 0 {
 		reasons = append(reasons, displayReason(s.displays))
 	}

@@ -10,7 +10,7 @@ import (
 	"rcd/scheduler"
 )
 
-// This file explains the waits that follow from hard limits, groups, full GPUs and display cards.
+// This file explains the waits that follow from hard limits, groups, and full, short or display GPUs.
 
 // IsFull reports whether processes outside rc use so much of d's memory that only jobs requesting d
 // by name may use it.
@@ -172,6 +172,19 @@ func (v *View) decisive(j *model.Job) (jobs []uint64) {
 		jobs = append(jobs, next.Job)
 	}
 	return jobs
+}
+
+// shortReasons explains that the job skips short GPUs, if any of them is in service. It names the
+// free ones if there are any, because the user wonders about those.
+func (s *survey) shortReasons() []WaitReason {
+	gpus := slices.DeleteFunc(slices.Clone(s.short), func(d *model.Device) bool { return !d.InPool() })
+	if slices.ContainsFunc(gpus, (*model.Device).Free) {
+		gpus = slices.DeleteFunc(gpus, func(d *model.Device) bool { return !d.Free() })
+	}
+	if len(gpus) == 0 {
+		return nil
+	}
+	return []WaitReason{{Code: WaitShortJobsOnly, Message: shortText(gpus)}}
 }
 
 // displayReason explains that a job skips these matching GPUs because they are display GPUs.

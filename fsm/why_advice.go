@@ -7,6 +7,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
+	"rcd/model/selector"
 	"rcd/scheduler"
 )
 
@@ -30,16 +31,19 @@ const (
 )
 
 // Advice suggests changing one option so that a job starts much sooner. Exactly one of the first
-// four fields is set.
+// five fields is set.
 type Advice struct {
 	MaxRuntimeS  int64
 	Count, Hosts uint32
+	VRAMBytes    int64
 	Preemptible  bool
 	// WaitMS is the longest expected wait, as in a Forecast. 0 means an immediate start.
 	WaitMS int64
 	// InPlace is set if a command.JobChange can apply the advice. Otherwise, a queued job must be
 	// canceled and resubmitted.
 	InPlace bool
+	// Again is set with VRAMBytes if the canceled job can be resubmitted from its row alone.
+	Again bool
 }
 
 // AdviceLimits rules out suggestions that the caller knows to be unsuitable for the job.
@@ -108,7 +112,7 @@ func (v *View) advise(j *model.Job, limits AdviceLimits, nowMS int64) (all []Adv
 	kinds := [][]Advice{a.shorter(limits.MinRuntimeS)}
 	if a.canSubmitAgain() {
 		count, hosts := a.smaller()
-		kinds = append(kinds, count, hosts, a.preemptible(limits))
+		kinds = append(kinds, a.sharing(), count, hosts, a.preemptible(limits))
 	}
 	for _, variants := range kinds {
 		// Nothing can improve on a full list of immediate starts.
@@ -198,6 +202,30 @@ func (a *adviser) smaller() (count, hosts []Advice) {
 	return count, hosts
 }
 
+// sharing returns the variants that state less GPU memory, so that the job fits in a part of a GPU.
+// There is one for each size of part, the largest first.
+func (a *adviser) sharing() (variants []Advice) {
+	j := a.job
+	if j.Pinned != "" || j.NoGPU || j.PerHost() > 1 || j.Hosts > 1 {
+		return nil
+	}
+	var sizes []int64
+	for _, d := range a.v.devices.scan {
+		if memory, ok := d.Label("vram"); ok && d.IsPart() {
+			sizes = append(sizes, selector.NewValue(memory).CardBytes())
+		}
+	}
+	slices.Sort(sizes)
+	needsClient := j.Files || j.Stdio != model.StdioLogs || j.OwnProgram()
+	again := j.Number != forecastJob && j.Kind == model.KindJob && !needsClient
+	for _, size := range slices.Backward(slices.Compact(sizes)) {
+		if size > 0 && (j.VRAMBytes == 0 || size < j.VRAMBytes) {
+			variants = append(variants, Advice{VRAMBytes: size, Again: again})
+		}
+	}
+	return variants
+}
+
 // preemptible returns the job's preemptible variant, if the cluster would accept it.
 func (a *adviser) preemptible(limits AdviceLimits) []Advice {
 	if a.job.Preemptible || limits.NeverPreemptible || a.v.meta.Feature < command.LevelRequeue {
@@ -247,6 +275,7 @@ func (a *adviser) variant(advice Advice, nowMS int64) *model.Job {
 	j.Number, j.QueueAtMS = forecastJob, a.v.queueKey(a.v.uptimeAt(nowMS), j.Priority)
 	j.Count, j.Hosts = cmp.Or(advice.Count, j.Count), cmp.Or(advice.Hosts, j.Hosts)
 	j.Preemptible = j.Preemptible || advice.Preemptible
+	j.VRAMBytes = cmp.Or(advice.VRAMBytes, j.VRAMBytes)
 	j.SelectHosts()
 	j.Large = a.v.isLarge(&j, a.v.uptimeAt(nowMS), a.job.Number)
 	return &j

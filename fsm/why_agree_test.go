@@ -95,7 +95,7 @@ type agreement struct {
 	seen    map[string]int
 }
 
-// TestSurveysAgreeWithTheScheduler covers hasChoice, shun and applyLimit, which repeat rules of the scheduler.
+// TestSurveysAgreeWithTheScheduler covers hasChoice, shun, applyLimit and skippedAsShort, which repeat its rules.
 // A job gets only devices that its survey calls free. And if it calls enough of them free, the job starts,
 // unless they are reserved.
 func TestSurveysAgreeWithTheScheduler(t *testing.T) {
@@ -119,6 +119,7 @@ func TestSurveysAgreeWithTheScheduler(t *testing.T) {
 	for _, situation := range []string{
 		"waits for a pause", "starts on a paused device", "avoids a host", "starts on an avoided host",
 		"waits for its limit", "starts beyond its limit", "waits behind a job at its limit",
+		"skips a short GPU", "starts on a short GPU",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no job %s", situation)
@@ -155,6 +156,7 @@ func (a *agreement) checkStart(s *survey, l *model.Lease) {
 			a.t.Fatalf("cluster %d: job %d starts on %s, which its survey does not call free; limit: %v", a.cluster, j.Number, id, s.limit)
 		}
 		d := s.free[i].device
+		a.note("starts on a short GPU", a.meta.Feature >= levelTimeLimits && j.Pinned == "" && !j.RuntimeRequested && scheduler.IsShort(d))
 		a.note("starts on a paused device", j.Pinned == "" && d.PausedFor(j.Submitter))
 		a.note("starts on an avoided host", j.Pinned == "" && j.InArray() && missingOn(a.arrays.get(j.Array), d.Host).Avoided())
 	}
@@ -168,6 +170,7 @@ func (a *agreement) checkStart(s *survey, l *model.Lease) {
 func (a *agreement) checkWaiting(j *model.Job) {
 	s := a.surveyOf(j)
 	a.note("waits for a pause", slices.ContainsFunc(s.out, func(c candidate) bool { return c.paused }))
+	a.note("skips a short GPU", len(s.short) > 0)
 	a.note("avoids a host", len(s.barred.shunned) > 0)
 	a.note("waits for its limit", s.limit != nil)
 	a.note("waits behind a job at its limit", s.limit != nil && a.nextInLineBefore(j).Job != 0)

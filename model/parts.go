@@ -16,6 +16,8 @@ import (
 const (
 	// PartLabel marks a device as a part of a GPU. The lease table sets it.
 	PartLabel = "rcd_part"
+	// WholeVRAMLabel is, on a part, the vram label that its GPU would have if it were whole.
+	WholeVRAMLabel = "gpu_vram"
 	// MaxParts is the most parts into which a GPU can be divided.
 	MaxParts = 16
 	// MinPartBytes is the smallest PartBytes. A CUDA context alone takes several hundred MiB.

@@ -59,8 +59,10 @@ type request struct {
 	hurried bool
 	// gradeBelow: unless it is 0, the job gets only devices with a smaller fleet.grade.
 	gradeBelow int32
-	lent       bool // see chooseLent
-	member     bool // see chooseAsMember
+	// brevityBelow is the same for fleet.brevity.
+	brevityBelow int64
+	lent         bool // see chooseLent
+	member       bool // see chooseAsMember
 }
 
 func (s *Scheduler) newRequest(c *class, b *band, head Turn) request {
@@ -95,14 +97,17 @@ func (s *Scheduler) usableAt(r *request, slot int, startMS int64) bool {
 	if f.isFullFor(r.class.target, slot) || f.exceeds(r.class, r.band, f.slots[slot].host) {
 		return false
 	}
-	if r.narrowing != nil && !r.narrowing.admits(f, r.class, slot) {
+	if r.narrowing != nil && !r.narrowing.admits(f, r, slot) {
 		return false
 	}
 	if r.gradeBelow != 0 && f.grade(slot) >= r.gradeBelow {
 		return false
 	}
+	if r.brevityBelow != 0 && f.brevity(r.band, slot) >= r.brevityBelow {
+		return false
+	}
 	ceiling := f.slots[slot].ceiling
-	if !r.band.toleratedBy(ceiling) || s.avoids(r.class, r.band, slot) {
+	if !r.band.toleratedBy(ceiling) || s.skips(r.class, r.band, slot) || s.avoids(r.class, r.band, slot) {
 		return false
 	}
 	if r.class.needs.promised {
@@ -142,7 +147,7 @@ func (s *Scheduler) best(r *request) int {
 		found = s.bestOpen(r)
 	} else {
 		for n := range t.matched.both(f.free) {
-			if s.usable(r, n) && (found < 0 || f.better(r.class, n, found)) {
+			if s.usable(r, n) && (found < 0 || f.better(r, n, found)) {
 				found = n
 			}
 		}
@@ -150,14 +155,14 @@ func (s *Scheduler) best(r *request) int {
 	if found < 0 || !f.free.has(found) {
 		return found
 	}
-	size := f.slots[found].card.size
-	return f.sameNode(found, func(n int) bool { return t.matched.has(n) && f.slots[n].card.size == size && s.usable(r, n) })
+	kind := f.fitFor(r, found)
+	return f.sameNode(found, func(n int) bool { return t.matched.has(n) && f.fitFor(r, n) == kind && s.usable(r, n) })
 }
 
-func (f *fleet) better(c *class, n, than int) bool {
+func (f *fleet) better(r *request, n, than int) bool {
 	a, b := &f.slots[n], &f.slots[than]
-	if x, y := f.costFor(c, n), f.costFor(c, than); x != y {
-		return x < y
+	if order := f.compareFor(r, n, than); order != 0 {
+		return order < 0
 	}
 	if a.host.free != b.host.free {
 		return a.host.free < b.host.free

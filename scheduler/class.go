@@ -74,6 +74,9 @@ type class struct {
 	// hosts is the result of hostsOf, as of a version of the pool.
 	hosts        bitset
 	hostsVersion uint64
+	// lasting is the result of skipsShort for the jobs without a time limit, in the same way.
+	lasting        bool
+	lastingVersion uint64
 }
 
 func newClass(t *target, n needs, u *user) *class {

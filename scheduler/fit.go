@@ -8,11 +8,13 @@ import (
 )
 
 // Among equally healthy devices, a job prefers hosts owned by its user's groups, then unowned
-// hosts, then hosts where it is a guest. With UseSizes, it next prefers identical GPUs, then the
-// least memory. These preferences never make a job wait.
+// hosts, then hosts where it is a guest. With UseTimeLimits, a job without a time limit next prefers
+// the longest ceiling. A job that may use a part of a GPU then prefers the smallest part. With
+// UseSizes, a job finally prefers identical GPUs, then the least memory. These preferences never
+// make a job wait.
 //
-// For a single-device job, the preferences are part of the device's cost (costFor). For a
-// multi-device job, bestFit repeats the selection for each kind of GPU and takes the best result.
+// For a single-device job, compareFor applies the preferences. For a multi-device job, bestFit
+// repeats the selection for each ceiling and kind of GPU, and takes the best result.
 
 // GPU memory sizes in GiB.
 const (
@@ -59,11 +61,21 @@ func (f *fleet) cardOf(slot int) card {
 	size := f.value(slot, "vram").CardGiB()
 	unusualSize := size < leastSize || size >= lastSize
 	ranksLast := unusualSize || IsSlice(d) || (f.weak && isWeak(d, size))
-	if ranksLast {
+	if ranksLast && !d.IsPart() { // a job that gets a part has stated how much memory it needs
 		memory, _ := d.Label("vram")
 		return card{lastSize, name + separator + memory}
 	}
 	return card{size, name}
+}
+
+// sizeRank ranks a device by its memory; lower is better. All parts precede all whole devices,
+// which more jobs can use. The fleet must already have stored the device's labels and card.
+func (f *fleet) sizeRank(slot int) int64 {
+	d := &f.slots[slot]
+	if d.device.IsPart() {
+		return min(f.value(slot, "vram").CardGiB(), lastSize)
+	}
+	return lastSize + 1 + d.card.size
 }
 
 // setCard records a device's card and updates the f.cards index. Pass the zero card for a removed
@@ -90,33 +102,40 @@ func (f *fleet) setCard(slot int, c card) {
 	f.cards[i].slots.set(slot, true)
 }
 
-// Bit offsets of the fields that costFor packs. The lowest bits hold the device's label count.
-const (
-	sizeShift   = 27
-	accessShift = 47
-	gradeShift  = 49
-)
-
-// costFor ranks a device for a class; lower is better. From most to least significant, the result
-// combines flaws, host access, memory size and label count.
-func (f *fleet) costFor(c *class, slot int) int64 {
-	d := &f.slots[slot]
-	return int64(d.cost/outsideCost)<<gradeShift | f.fitFor(c, slot) | int64(d.cost%outsideCost)
+// compareFor orders two devices for a single-device request, the better one first. It compares
+// flaws, then fitFor, then the label count.
+func (f *fleet) compareFor(r *request, slot, other int) int {
+	a, b := f.slots[slot].cost, f.slots[other].cost
+	if x, y := a/outsideCost, b/outsideCost; x != y {
+		return cmp.Compare(x, y)
+	}
+	if x, y := f.fitFor(r, slot), f.fitFor(r, other); x != y {
+		return cmp.Compare(x, y)
+	}
+	return cmp.Compare(a, b)
 }
 
-// fitFor returns only the host access and memory size fields of costFor.
-func (f *fleet) fitFor(c *class, slot int) int64 {
+// Bit offsets of the fields that fitFor packs. The lowest bits hold the sizeRank.
+const (
+	brevityShift = 21
+	accessShift  = brevityShift + 32
+)
+
+// fitFor ranks a device for a request; lower is better. From most to least significant, the result
+// combines host access, the inherited time limit and memory size.
+func (f *fleet) fitFor(r *request, slot int) int64 {
 	d := &f.slots[slot]
-	return int64(f.groups.access(&c.needs.only, d.host))<<accessShift | d.card.size<<sizeShift
+	return int64(f.groups.access(&r.class.needs.only, d.host))<<accessShift | f.brevity(r.band, slot)<<brevityShift | d.size
 }
 
 // fit is how well a set suits a job; smaller is better.
 type fit struct {
 	suspects, paused, outside int
-	away                      bool // no device is on the request's source host
-	access                    int  // the sum of model.Access over its devices
-	last                      bool // with UseWeakCards, the set includes a device of lastSize
-	mixed                     bool // the set contains different kinds of GPU
+	away                      bool  // no device is on the request's source host
+	access                    int   // the sum of model.Access over its devices
+	brevity                   int64 // the worst fleet.brevity of its devices
+	last                      bool  // with UseWeakCards, the set includes a device of lastSize
+	mixed                     bool  // the set contains different kinds of GPU
 	size                      int64
 }
 
@@ -127,7 +146,8 @@ func (a fit) compare(b fit) int {
 
 // compareKind is like compare, but ignores device health and the source host.
 func (a fit) compareKind(b fit) int {
-	return cmp.Or(cmp.Compare(a.access, b.access), compareBools(a.last, b.last), compareBools(a.mixed, b.mixed), cmp.Compare(a.size, b.size))
+	return cmp.Or(cmp.Compare(a.access, b.access), cmp.Compare(a.brevity, b.brevity),
+		compareBools(a.last, b.last), compareBools(a.mixed, b.mixed), cmp.Compare(a.size, b.size))
 }
 
 func (f *fleet) fitOf(r *request, slots []int) fit {
@@ -142,6 +162,7 @@ func (f *fleet) fitOf(r *request, slots []int) fit {
 		}
 		is.away = is.away && d.device.Host != r.source
 		is.access += int(f.groups.access(&r.class.needs.only, d.host))
+		is.brevity = max(is.brevity, f.brevity(r.band, slot))
 		is.mixed = is.mixed || d.card != f.slots[slots[0]].card
 		is.size = max(is.size, d.card.size)
 	}
@@ -152,18 +173,19 @@ func (f *fleet) fitOf(r *request, slots []int) fit {
 // narrowing restricts the devices considered in one of bestFit's attempts.
 type narrowing struct {
 	reach    model.Access // worst access allowed, used for as few hosts as possible
+	brevity  int64        // worst fleet.brevity allowed
 	card     card         // required kind of GPU, or the maximum size if mixed is set
 	mixed    bool
 	flawless bool
 }
 
 // admits reports whether a request with the narrowing can get a device.
-func (n *narrowing) admits(f *fleet, c *class, slot int) bool {
+func (n *narrowing) admits(f *fleet, r *request, slot int) bool {
 	d := &f.slots[slot]
 	if n.flawless && f.flawed(slot) {
 		return false
 	}
-	if f.groups.access(&c.needs.only, d.host) > n.reach {
+	if f.groups.access(&r.class.needs.only, d.host) > n.reach || f.brevity(r.band, slot) > n.brevity {
 		return false
 	}
 	if d.card == n.card {
@@ -172,22 +194,22 @@ func (n *narrowing) admits(f *fleet, c *class, slot int) bool {
 	return n.mixed && d.card.size <= n.card.size
 }
 
-// bestFit calls choose without restrictions, then for each combination of host access and GPU kind,
-// and returns the set with the best fit. It returns nil if the first call does.
+// bestFit calls choose without restrictions, then for each combination of host access, ceiling
+// and GPU kind, and returns the set with the best fit. It returns nil if the first call does.
 func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 	f := &s.fleet
 	best := choose(r)
 	if best == nil || r.class.target.pinned != nil || r.hurried {
 		return best
 	}
-	cards := f.openCards(r.class.target)
-	if len(cards) == 1 && len(f.groups.all) == 0 {
+	cards, brevities := f.openCards(r.class.target), f.openBrevities(r)
+	if len(cards) == 1 && len(brevities) == 1 && len(f.groups.all) == 0 {
 		return best
 	}
 	score, narrowed := f.fitOf(r, best), false
 	flawless := !slices.ContainsFunc(best, f.flawed)
 	try := func(n narrowing) {
-		ideal := fit{access: int(n.reach) * len(best), last: f.weak && n.card.size == lastSize, mixed: n.mixed, size: n.card.size}
+		ideal := fit{access: int(n.reach) * len(best), brevity: n.brevity, last: f.weak && n.card.size == lastSize, mixed: n.mixed, size: n.card.size}
 		// Skip the search if even its best possible result would lose.
 		if flawless && r.class.needs.hosts == 1 && ideal.compareKind(score) > 0 {
 			return
@@ -208,12 +230,14 @@ func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 		}
 	}
 	for _, reach := range f.reaches(r.class) {
-		for _, c := range cards {
-			try(narrowing{reach: reach, card: c})
-		}
-		// Also try mixed sets, with each kind after the smallest as the size limit.
-		for _, c := range cards[min(1, len(cards)):] {
-			try(narrowing{reach: reach, card: c, mixed: true})
+		for _, brevity := range brevities {
+			for _, c := range cards {
+				try(narrowing{reach: reach, brevity: brevity, card: c})
+			}
+			// Also try mixed sets, with each kind after the smallest as the size limit.
+			for _, c := range cards[min(1, len(cards)):] {
+				try(narrowing{reach: reach, brevity: brevity, card: c, mixed: true})
+			}
 		}
 	}
 	return best

@@ -28,6 +28,12 @@ type fleet struct {
 	cards    []cardSlots // with sizes; sorted, none empty
 	groups   groups
 
+	// See Scheduler.UseTimeLimits. Without it, the sets are empty.
+	timeLimits bool
+	limited    bitset // slots of the devices with a ceiling
+	short      bitset // slots of the devices for which IsShort holds
+	lasting    bitset // slots of the other devices that their hosts declare
+
 	yielding bitset         // slots of the devices that an ordinary job can claim, and that are not free
 	open     bitset         // these and the free ones
 	marked   map[uint64]int // number of claimed devices, by their victim; never iterated
@@ -47,6 +53,7 @@ type slot struct {
 	lacks   model.Ability
 	fetches bool // its agent has model.ProtocolServed
 	card    card
+	size    int64 // see sizeRank
 
 	pausedUsers []string // see Scheduler.pauseUsers
 
@@ -171,7 +178,8 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	c.display = f.displays.has(n) != d.Display
 	f.displays.set(n, d.Display)
 	f.setRow(n, d)
-	s.ceiling, s.lacks = d.MaxRuntimeS, d.Lacks()
+	f.setCeiling(n, d)
+	s.lacks = d.Lacks()
 	s.fetches = ProtocolOf(d) >= model.ProtocolServed
 	s.labels, c.keys = f.known.replace(n, s.labels, d)
 	s.cost = costOf(d, len(s.labels))
@@ -182,6 +190,7 @@ func (f *fleet) put(d *model.Device, hardware bool) change {
 	if f.sizes {
 		f.setCard(n, f.cardOf(n))
 	}
+	s.size = f.sizeRank(n)
 	if _, has := d.Label(model.RackLabel); has || s.host.rack != "" {
 		f.updateRack(s.host)
 	}
@@ -208,6 +217,7 @@ func (f *fleet) remove(id string) {
 	}
 	f.setRow(n, nil)
 	f.setCard(n, card{})
+	f.setCeiling(n, nil)
 	h := f.slots[n].host
 	h.slots = slices.DeleteFunc(h.slots, func(slot int) bool { return slot == n })
 	f.updateRack(h)

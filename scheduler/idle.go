@@ -40,7 +40,7 @@ func (s *Scheduler) nextOnIdle() (job *lane, slots []int) {
 }
 
 // chooseIdle returns free devices for the class's claiming job, or nil. No device has a worse grade
-// than the worst one that the job claimed.
+// than the worst one that the job claimed, or shortens the time limit that the job inherits.
 func (s *Scheduler) chooseIdle(c *class, head Turn) []int {
 	j := s.claimants[c.needs.job]
 	b := *c.bands[0]
@@ -49,6 +49,7 @@ func (s *Scheduler) chooseIdle(c *class, head Turn) []int {
 	claim := s.fleet.slotsOf(j.Claim)
 	for _, slot := range claim {
 		r.gradeBelow = max(r.gradeBelow, s.fleet.grade(slot)+1)
+		r.brevityBelow = max(r.brevityBelow, s.fleet.brevity(&b, slot)+1)
 	}
 	defer s.fleet.countAsOpen(claim)()
 	r.byOpen = true

@@ -34,9 +34,7 @@ func (o *oracle) idleFor(j *model.Job) *oracle {
 			own.ClaimedBy, idle.devices[i] = 0, &own
 		}
 	}
-	idle.spurns = func(d *model.Device) bool {
-		return !slices.ContainsFunc(claim, func(own *model.Device) bool { return slices.Compare(o.flaws(j, d), o.flaws(j, own)) <= 0 })
-	}
+	idle.spurns = func(d *model.Device) bool { return !o.isNoWorse(j, d, claim) }
 	if o.teams == nil {
 		return &idle
 	}
@@ -49,11 +47,18 @@ func (o *oracle) idleFor(j *model.Job) *oracle {
 	return &idle
 }
 
+// isNoWorse reports whether a device is as good as the worst one of a claim, by flaws and by ceiling.
+func (o *oracle) isNoWorse(j *model.Job, d *model.Device, claim []*model.Device) bool {
+	asHealthy := func(own *model.Device) bool { return slices.Compare(o.flaws(j, d), o.flaws(j, own)) <= 0 }
+	asLong := func(own *model.Device) bool { return o.brevity(j, d) <= o.brevity(j, own) }
+	return slices.ContainsFunc(claim, asHealthy) && slices.ContainsFunc(claim, asLong)
+}
+
 // flaws returns why a job may prefer a preemption to a free device; smaller is better.
 func (o *oracle) flaws(j *model.Job, d *model.Device) []int64 {
 	is := o.preference(j, []*model.Device{d})
 	paused, suspect, last := is[1], max(is[0], is[1]), int64(0)
-	if o.teams != nil && is[4] >= lastSize {
+	if o.teams != nil && is[5] >= lastSize {
 		last = 1
 	}
 	return []int64{paused, suspect, last}

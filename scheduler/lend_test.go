@@ -50,10 +50,9 @@ func (o *oracle) afterBackground(r *reserved) *attempt {
 		return nil
 	}
 	for _, j := range o.teams.awaiting {
+		claim := slices.DeleteFunc(slices.Clone(o.devices), func(d *model.Device) bool { return d.AwaitedBy != j.Number })
 		noWorse := func(d *model.Device) bool {
-			return d.Free() && slices.ContainsFunc(o.devices, func(own *model.Device) bool {
-				return own.AwaitedBy == j.Number && slices.Compare(o.flaws(j, d), o.flaws(j, own)) <= 0
-			})
+			return d.Free() && o.isNoWorse(j, d, claim)
 		}
 		if sets := o.backgroundSets(j, r, noWorse); len(sets) > 0 {
 			return &attempt{tierAwaiting, j, sets}

@@ -40,8 +40,9 @@ func isWeak(d *model.Device, size int64) bool {
 	return err == nil && cmp.Or(cmp.Compare(major, leastMajor), cmp.Compare(minor, leastMinor)) < 0
 }
 
-// DisplayCards returns the display GPUs among one host's devices. A MIG slice is never a display
-// GPU, and a GPU's slices are added up when finding the host's largest GPU.
+// DisplayCards returns the display GPUs among one host's devices. A MIG slice or a part is never a
+// display GPU. When finding the host's largest GPU, a GPU's slices are added up, and a part has the
+// size of its whole GPU.
 func DisplayCards(ofHost []*model.Device) (cards []*model.Device) {
 	var largest int64
 	sliced := map[string]int64{} // total slice memory by PCI address; never iterated
@@ -55,17 +56,21 @@ func DisplayCards(ofHost []*model.Device) (cards []*model.Device) {
 	}
 	for _, d := range ofHost {
 		size := cardBytes(d)
-		if size > 0 && size>>30 <= leastSize && min(size, smallBytes)*displayRatio <= largest && !IsSlice(d) {
+		if size > 0 && size>>30 <= leastSize && min(size, smallBytes)*displayRatio <= largest && !IsSlice(d) && !d.IsPart() {
 			cards = append(cards, d)
 		}
 	}
 	return cards
 }
 
-// cardBytes returns a GPU's nominal memory size, or 0 if the size is unknown or the host no longer
-// declares the device.
+// cardBytes returns the nominal memory size of a GPU, or of the GPU that a part belongs to. It
+// returns 0 if the size is unknown or the host no longer declares the device.
 func cardBytes(d *model.Device) int64 {
-	memory, ok := d.Label("vram")
+	key := "vram"
+	if d.IsPart() {
+		key = model.WholeVRAMLabel
+	}
+	memory, ok := d.Label(key)
 	if !ok || d.Absent {
 		return 0
 	}
@@ -75,7 +80,7 @@ func cardBytes(d *model.Device) int64 {
 // SameCard reports whether two versions of a device agree on every attribute that DisplayCards
 // reads.
 func SameCard(a, b *model.Device) bool {
-	return a.Absent == b.Absent && !slices.ContainsFunc([]string{"vram", "pci", model.MIGLabel}, func(key string) bool {
+	return a.Absent == b.Absent && !slices.ContainsFunc([]string{"vram", "pci", model.MIGLabel, model.PartLabel, model.WholeVRAMLabel}, func(key string) bool {
 		x, _ := a.Label(key)
 		y, _ := b.Label(key)
 		return x != y

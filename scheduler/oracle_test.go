@@ -15,15 +15,16 @@ import (
 
 // oracle implements the rule as docs/reference/queue.md states it: slow and simple.
 type oracle struct {
-	devices []*model.Device // by ID
-	jobs    []*model.Job    // queued, in any order
-	quotas  []*model.Quota
-	used    map[string]int64
-	nowMS   int64
-	fill    bool // see Scheduler.FillUnknown
-	gpus    bool // see Scheduler.Hardware, LastResort and Racks
-	large   bool // see Scheduler.LargeJobs
-	pauses  bool // see Scheduler.PausesUsers
+	devices    []*model.Device // by ID
+	jobs       []*model.Job    // queued, in any order
+	quotas     []*model.Quota
+	used       map[string]int64
+	nowMS      int64
+	fill       bool // see Scheduler.FillUnknown
+	gpus       bool // see Scheduler.Hardware, LastResort and Racks
+	large      bool // see Scheduler.LargeJobs
+	pauses     bool // see Scheduler.PausesUsers
+	timeLimits bool // see Scheduler.UseTimeLimits
 
 	turns   bool
 	agingMS int64
@@ -501,17 +502,22 @@ func (o *oracle) fits(j *model.Job, d *model.Device) bool {
 	if d.MaxRuntimeS > 0 && j.RuntimeRequested && j.MaxRuntimeS > d.MaxRuntimeS {
 		return false
 	}
-	if tooOld(j, d) || !o.admits(j, d) || o.pausesSubmitter(j, d) {
+	if tooOld(j, d) || !o.admits(j, d) || o.pausesSubmitter(j, d) || o.skipsAsShort(j, d) {
 		return false
 	}
 	if j.Pinned != "" {
 		return slices.Contains(j.PinnedDevices(), d.ID)
 	}
+	return o.selects(j, d, selector.Selector.Match)
+}
+
+// selects reports whether a job with a selector asks for a device, given a way to match labels.
+func (o *oracle) selects(j *model.Job, d *model.Device, match func(selector.Selector, func(string) (string, bool)) bool) bool {
 	s, err := selector.Parse(j.Selector)
 	if mode, _ := d.Label("mig"); o.gpus && mode == "on" && needsOf(j).devices() > 1 && !strings.Contains(j.Selector, "mig") {
 		return false
 	}
-	return err == nil && s.Match(d.Label) && !keptForDisplay(j, d)
+	return err == nil && match(s, d.Label) && !keptForDisplay(j, d)
 }
 
 // before reports whether a job prefers a device to another one with a smaller ID.

@@ -142,7 +142,10 @@ func (s *Scheduler) Matches(j *model.Job, device string) bool {
 	t, _ := s.targetOf(j)
 	c := newClass(t, s.classNeeds(j), s.users.of(j.Submitter))
 	matches := known && (j.Pinned != "" || t.matched.has(slot))
-	return matches && !s.fleet.bars(c, slot) && !s.fleet.isFullFor(t, slot)
+	if !matches || s.skips(c, &band{edge: s.bandEdge(Runtime(j))}, slot) {
+		return false
+	}
+	return !s.fleet.bars(c, slot) && !s.fleet.isFullFor(t, slot)
 }
 
 // signalAt returns the earliest uptime at which the job on an open device can be signalled.
@@ -221,7 +224,7 @@ func (s *Scheduler) bestVictim(r *request) int {
 			key[0] = 1
 		}
 		if !r.hurried {
-			key[1] = f.fitFor(r.class, slot)
+			key[1] = f.fitFor(r, slot)
 		}
 		if (found < 0 || slices.Compare(key[:], least[:]) < 0) && s.claimable(r, slot, key[2]) {
 			found, least = slot, key

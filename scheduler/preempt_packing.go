@@ -70,7 +70,7 @@ func (s *Scheduler) bestOpen(r *request) int {
 		d := &f.slots[n]
 		order := -1
 		if found >= 0 {
-			order = cmp.Or(cmp.Compare(f.costFor(r.class, n), f.costFor(r.class, found)), cmp.Compare(d.host.open, f.slots[found].host.open))
+			order = cmp.Or(f.compareFor(r, n, found), cmp.Compare(d.host.open, f.slots[found].host.open))
 		}
 		if order > 0 {
 			continue
@@ -196,7 +196,7 @@ func (s *Scheduler) worse(r *request, slots, than []int) bool {
 	f := &s.fleet
 	if len(slots) == 1 {
 		a, b := &f.slots[slots[0]], &f.slots[than[0]]
-		return cmp.Or(cmp.Compare(f.costFor(r.class, slots[0]), f.costFor(r.class, than[0])), cmp.Compare(a.host.open, b.host.open)) > 0
+		return cmp.Or(f.compareFor(r, slots[0], than[0]), cmp.Compare(a.host.open, b.host.open)) > 0
 	}
 	a, b := f.scoreOn(slots), f.scoreOn(than)
 	if health := a.compareHealth(b); health != 0 {

@@ -58,6 +58,7 @@ type reservation struct {
 	over   bool // the job is over its quota
 	choice bool // see hasChoice
 	other  bool // see hasOtherHost
+	skips  bool // see skipsShort
 	// untilMS is the uptime at which the set is free at the latest, or unlimited.
 	untilMS int64
 	slots   bitset       // open devices of the set
@@ -199,7 +200,8 @@ func (s *Scheduler) updateFirst() {
 		}
 		r.choice = r.class != nil && s.hasChoice(r.class, r.band)
 		r.other = r.class != nil && s.hasOtherHost(r.class, r.band)
-		if !r.needsSame(&was) || r.choice != was.choice || r.other != was.other {
+		r.skips = r.class != nil && !s.fleet.short.empty() && s.skipsShort(r.class, r.band)
+		if !r.needsSame(&was) || r.choice != was.choice || r.other != was.other || r.skips != was.skips {
 			for _, h := range s.fleet.eachHost {
 				r.hostChanged(h)
 			}
@@ -407,7 +409,10 @@ func (s *Scheduler) canReserve(c *class, b *band, slot int) bool {
 // suits is couldUse without the restriction of the class.
 func (s *Scheduler) suits(c *class, b *band, slot int) bool {
 	d := &s.fleet.slots[slot]
-	return c.target.matched.has(slot) && d.inPool && b.toleratedBy(d.ceiling) && !s.fleet.isFullFor(c.target, slot)
+	if !c.target.matched.has(slot) || !d.inPool || s.fleet.isFullFor(c.target, slot) {
+		return false
+	}
+	return d.ceiling == 0 || (b.toleratedBy(d.ceiling) && !s.skips(c, b, slot))
 }
 
 // freeAt returns the uptime at which a device of the pool becomes free for a set at the latest: 0 if

@@ -149,7 +149,7 @@ func (s *Scheduler) hasNoKnownStart(c *class) bool {
 	if len(c.bands) == 1 || !s.fleet.paused.empty() || c.needs.only.array != 0 {
 		return false
 	}
-	return len(s.rankedHosts(c, &band{})) < c.needs.hosts
+	return len(s.rankedHosts(c, &band{edge: 1})) < c.needs.hosts
 }
 
 // canReserveHost reports whether a host has enough devices that the first job of a band can

@@ -110,7 +110,11 @@ func (f *fleet) bars(c *class, slot int) bool {
 	if only.paused || only.abilities&d.lacks != 0 {
 		return true
 	}
-	return only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)
+	return only.isRefusedBy(d.device.Host)
+}
+
+func (a *restriction) isRefusedBy(host string) bool {
+	return a.refused != "" && strings.Contains(a.refused, separator+host+separator)
 }
 
 // shuns reports whether the band's jobs skip a device because their array avoids its host and has

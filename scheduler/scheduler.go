@@ -284,6 +284,9 @@ func (s *Scheduler) PutDevice(d *model.Device) {
 			t.stable.set(slot, is)
 		}
 		t.stale = t.stale || was != is || is && what.allows
+		if was && (!is || what.allows) {
+			s.noteShort(t)
+		}
 		return true
 	})
 	s.reserve.poolChanged()
@@ -378,7 +381,10 @@ func (s *Scheduler) RemoveDevice(id string) {
 	s.Charge(id, Charge{})
 	s.claimsStale = len(s.claiming) > 0
 	s.eachTarget(func(_ string, t *target) bool {
-		t.stale = t.stale || t.stable.has(slot)
+		if t.stable.has(slot) {
+			t.stale = true
+			s.noteShort(t)
+		}
 		t.matched.set(slot, false)
 		t.stable.set(slot, false)
 		return true

@@ -230,7 +230,7 @@ var sizes = map[string]int64{"8188M": 8, "23028M": 24, "24564M": 24, "32768M": 3
 
 // preference returns what a job compares first among sets; smaller is better.
 func (o *oracle) preference(j *model.Job, set []*model.Device) []int64 {
-	var suspects, paused, access, size int64
+	var suspects, paused, access, brevity, size int64
 	kinds := map[string]bool{}
 	for _, d := range set {
 		memory, _ := d.Label("vram")
@@ -250,9 +250,10 @@ func (o *oracle) preference(j *model.Job, set []*model.Device) []int64 {
 		}
 		kinds[fmt.Sprint(rank, name, memory)] = true
 		access += int64(o.access(j, d))
+		brevity = max(brevity, o.brevity(j, d))
 		size = max(size, rank)
 	}
-	return []int64{suspects, paused, access, min(int64(len(kinds)), 2) + o.lastPenalty(size), size}
+	return []int64{suspects, paused, access, brevity, min(int64(len(kinds)), 2) + o.lastPenalty(size), size}
 }
 
 // bestSet returns the free set that a job prefers, or nil.
@@ -288,7 +289,7 @@ func (p *preemption) checkChoice(j *model.Job, got []*model.Device) {
 	if slices.Compare(is, want) > 0 && (len(best) > 1 || want[0] == 0 || !slices.ContainsFunc(got, stoppable)) {
 		p.t.Fatalf("job %d gets %v with %v, and %v has %v", j.Number, idsOf(got), is, idsOf(best), want)
 	}
-	if len(got) > 1 && is[3] == 1 {
+	if len(got) > 1 && is[4] == 1 {
 		p.seen["equal cards"]++
 	}
 }
@@ -456,10 +457,14 @@ func playTeams(t *rapid.T, seen map[string]int, yielding bool) {
 	if o.teams.weak = rapid.Bool().Draw(t, "weak cards"); o.teams.weak {
 		s.UseWeakCards()
 	}
+	if o.timeLimits = rapid.Bool().Draw(t, "time limits"); o.timeLimits {
+		s.UseTimeLimits()
+	}
 	s.SkipFull()
 	o.configure(s)
 	for id := range 16 {
 		d := o.drawCard(t, id)
+		o.drawCeiling(t, d)
 		o.put(d)
 		s.PutDevice(d)
 	}
@@ -475,6 +480,8 @@ func playTeams(t *rapid.T, seen map[string]int, yielding bool) {
 				p.changeRunning(p.running[rapid.IntRange(0, len(p.running)-1).Draw(t, "which")])
 			case change == 7 && len(queued) > 0:
 				p.dequeue(queued[rapid.IntRange(0, len(queued)-1).Draw(t, "which")])
+			case change == 8 && o.timeLimits && rapid.Bool().Draw(t, "ceiling"):
+				p.changeCeiling(*o.devices[rapid.IntRange(0, 15).Draw(t, "which")])
 			case change == 8:
 				p.changeCard(*o.devices[rapid.IntRange(0, 15).Draw(t, "which")])
 			}

@@ -78,6 +78,8 @@ type Result struct {
 	Repeat bool
 	// UserPaused is set with NotPlaced if a matching device is free, but its host pauses the submitter.
 	UserPaused bool
+	// ShortJobsOnly is set with NotPlaced if a matching GPU is free, but requires a time limit.
+	ShortJobsOnly bool
 	// Kill is the outcome of a job.kill.
 	Kill KillOutcome
 	// Array is the array with a template that the command created, or the array that it killed. Jobs is

@@ -427,7 +427,7 @@ func (w *World) unfinished() string {
 		var hosts []string
 		on := map[string]int{}
 		for _, d := range v.Devices() {
-			if !d.Absent && w.checker.canUse(j, d) {
+			if !d.Absent && w.checker.mayUse(v, j, d) {
 				if on[d.Host]++; on[d.Host] == j.PerHost() {
 					hosts = append(hosts, d.Host)
 				}

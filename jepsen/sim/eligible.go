@@ -15,13 +15,13 @@ import (
 // the host is not drained. A device that is paused for its submitter is allowed only if the job names
 // it, or if too few healthy devices match.
 func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
-	if d.Drain != nil || !x.canUse(j, d) || x.shunned(v, j, d) {
+	if d.Drain != nil || !x.mayUse(v, j, d) || x.shunned(v, j, d) {
 		return false
 	}
 	healthy := func(e *model.Device) bool {
 		working := e.State == model.DeviceReady || e.State == model.DeviceBusy
 		inService := working && !e.Absent && e.Drain == nil && e.Suspect == ""
-		return inService && x.canUse(j, e) && !x.shunned(v, j, e)
+		return inService && x.mayUse(v, j, e) && !x.shunned(v, j, e)
 	}
 	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
 		return true
@@ -35,6 +35,46 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 		}
 	}
 	return hosts < int(max(j.Hosts, 1))
+}
+
+// levelTimeLimits is the feature level of the rules for jobs without a time limit.
+const levelTimeLimits = 11
+
+// mayUse is canUse without the GPUs that are kept for jobs with a time limit.
+func (x *checker) mayUse(v *fsm.View, j *model.Job, d *model.Device) bool {
+	return x.canUse(j, d) && !x.skipsAsShort(v, j, d)
+}
+
+// skipsAsShort reports whether a job states no time limit, the GPU allows an hour at most, and other
+// GPUs could run the job if they were free and in service.
+func (x *checker) skipsAsShort(v *fsm.View, j *model.Job, d *model.Device) bool {
+	isShort := func(d *model.Device) bool { return exceeds(d, 3601) && !d.IsSlot() }
+	if v.FeatureLevel() < levelTimeLimits || j.RuntimeRequested || j.Pinned != "" || !isShort(d) {
+		return false
+	}
+	parsed := x.selectorOf(j)
+	var hosts []string
+	on := map[string]int{}
+	for _, e := range v.Devices() {
+		elsewhere := j.BoundTo() != "" && j.BoundTo() != e.Host
+		allowed := x.rules.admits(j, e.Host) && j.RefusalOf(e.Host) == nil && !elsewhere
+		matches := parsed.MatchStable(e.Label) && !scheduler.SkipsDisplay(parsed, e)
+		if e.Absent || isShort(e) || !allowed || !matches {
+			continue
+		}
+		if on[e.Host]++; on[e.Host] == j.PerHost() {
+			hosts = append(hosts, e.Host)
+		}
+	}
+	return x.rules.fitsAlone(j, hosts)
+}
+
+// shortens reports whether a job would inherit a shorter time limit from d than from these devices.
+func shortens(v *fsm.View, j *model.Job, d *model.Device, devices []string) bool {
+	if v.FeatureLevel() < levelTimeLimits || j.RuntimeRequested || d.MaxRuntimeS == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(devices, func(id string) bool { return exceeds(v.Device(id), d.MaxRuntimeS+1) })
 }
 
 // canUse reports whether a job could run on a device if it were free.
@@ -56,6 +96,11 @@ func (x *checker) matches(j *model.Job, d *model.Device) bool {
 	if j.Pinned != "" {
 		return slices.Contains(j.PinnedDevices(), d.ID)
 	}
+	parsed := x.selectorOf(j)
+	return parsed.Match(d.Label) && !scheduler.SkipsDisplay(parsed, d)
+}
+
+func (x *checker) selectorOf(j *model.Job) selector.Selector {
 	parsed, known := x.selectors[j.Selector]
 	if !known {
 		var err error
@@ -64,5 +109,5 @@ func (x *checker) matches(j *model.Job, d *model.Device) bool {
 		}
 		x.selectors[j.Selector] = parsed
 	}
-	return parsed.Match(d.Label) && !scheduler.SkipsDisplay(parsed, d)
+	return parsed
 }

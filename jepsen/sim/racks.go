@@ -56,7 +56,7 @@ func (s *step) oneRack(j *model.Job) {
 			if slices.ContainsFunc(devices, func(d *model.Device) bool { return d.Suspect != "" }) || a.Host == j.FailedHost {
 				continue
 			}
-			usable := slices.DeleteFunc(devices, func(d *model.Device) bool { return !d.Free() || !s.canUse(j, d) || !s.asSuitable(j, d) })
+			usable := slices.DeleteFunc(devices, func(d *model.Device) bool { return !d.Free() || !s.mayUse(s.now, j, d) || !s.asSuitable(j, d) })
 			if own[a.Host] || len(usable) >= j.PerHost() {
 				hosts++
 			}
@@ -67,11 +67,13 @@ func (s *step) oneRack(j *model.Job) {
 	}
 }
 
-// asSuitable reports whether a device is no worse than each one that a job has got, by the owner of its host and by
-// its memory. Both count before racks.
+// asSuitable reports whether a device is no worse than each one that a job has got, by the owner of its host, by
+// its ceiling and by its memory. All count before racks.
 func (s *step) asSuitable(j *model.Job, d *model.Device) bool {
 	memory, _ := d.Label("vram")
+	var got []string
 	for _, rank := range s.now.Ranks(j) {
+		got = append(got, rank.Devices...)
 		if s.rules.distance(j, d.Host) > s.rules.distance(j, rank.Host) {
 			return false
 		}
@@ -81,5 +83,5 @@ func (s *step) asSuitable(j *model.Job, d *model.Device) bool {
 			}
 		}
 	}
-	return true
+	return !shortens(s.now, j, d, got)
 }

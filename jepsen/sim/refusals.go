@@ -287,7 +287,7 @@ func (x *checker) shunned(v *fsm.View, j *model.Job, d *model.Device) bool {
 	x.w.count("array avoids a host")
 	on := map[string]int{}
 	return slices.ContainsFunc(v.Devices(), func(e *model.Device) bool {
-		if !e.InPool() || !x.canUse(j, e) || slices.Contains(avoided, e.Host) {
+		if !e.InPool() || !x.mayUse(v, j, e) || slices.Contains(avoided, e.Host) {
 			return false
 		}
 		on[e.Host]++

@@ -465,7 +465,7 @@ func (s *step) claimFails(was, is *model.Job) bool {
 	return is.MaxRuntimeS != was.MaxRuntimeS || blocked || outOfTime ||
 		slices.ContainsFunc(was.Claim, func(id string) bool {
 			d := s.now.Device(id)
-			if d == nil || !d.InPool() || !s.canUse(is, d) {
+			if d == nil || !d.InPool() || !s.mayUse(s.now, is, d) {
 				return true
 			}
 			if _, limited := s.rules.limitOf(is); limited && s.rulesBefore.owns(is, d.Host) && !s.rules.owns(is, d.Host) {

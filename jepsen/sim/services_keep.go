@@ -103,6 +103,6 @@ func (s *step) canKeep(j *model.Job, service *model.Service) bool {
 	next := &model.Job{JobSpec: service.Spec, Identity: service.Identity, RuntimeRequested: service.Spec.MaxRuntimeS > 0}
 	return s.available(j.Devices) && s.mayInherit(j) && !slices.ContainsFunc(j.Devices, func(id string) bool {
 		d := s.now.Device(id)
-		return !s.canUse(next, d) || d.PausedFor(next.Submitter) || slices.Contains(d.SparedUsers, next.Submitter)
+		return !s.mayUse(s.now, next, d) || d.PausedFor(next.Submitter) || slices.Contains(d.SparedUsers, next.Submitter)
 	})
 }

@@ -35,7 +35,8 @@ func (s *step) idleWaits() {
 			continue
 		}
 		s.w.count("claimant waits beside a free device")
-		if s.fitsOnIdle(j, healthy) {
+		asLong := filter(healthy, func(d *model.Device) bool { return !shortens(s.now, j, d, j.Claim) })
+		if s.fitsOnIdle(j, asLong) {
 			s.fail("law 6: job %d preempts on %v, and enough devices that it may use are idle", j.Number, j.Claim)
 		}
 	}
