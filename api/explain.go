@@ -308,7 +308,7 @@ func (v *view) wireExplain(e fsm.Explanation, job *model.Job) wire.Explain {
 		}
 	}
 	for _, d := range e.Devices {
-		one := wire.ExplainedDevice{WaitDevice: wireWaitDevice(d.WaitDevice), CeilingSeconds: d.CeilingS, Tolerates: d.Tolerates}
+		one := wire.ExplainedDevice{WaitDevice: wireWaitDevice(d.WaitDevice), CeilingSeconds: d.CeilingS, Tolerates: d.Tolerates, ShortJobsOnly: d.ShortJobsOnly}
 		if row := v.Device(d.Device); row != nil {
 			one.UsedOutside, one.ReservedFor = usedOutside(row), v.reservedFor(row)
 			if one.Display = row.Display; row.Display { // it may be missing in Matching

@@ -260,6 +260,7 @@ func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 	if job := v.Job(number); job != nil {
 		out := wireJob(who, job)
 		out.SharedHosts, out.Cards = v.SharedHosts(job), v.cardsOf(job)
+		out.LimitOfDevice = inheritsLimit(job)
 		return wire.Resubmitted{Job: &out}, nil
 	}
 	return nil, refuse(wire.CodeNotFound, "the jobs for this request ID have been deleted; submit again with a new ID")

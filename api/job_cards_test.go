@@ -82,7 +82,9 @@ func TestAJobShowsWhetherItsLimitIsThatOfItsDevice(t *testing.T) {
 	for option, want := range map[string]bool{"": true, `"max_runtime_seconds":3600,`: false} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			n := c.nodes["c1"]
-			n.submit(`{` + option + `"device_id":"box:gpu0","command":["true"],"submitter":"ann"}`)
+			if job := n.submit(`{` + option + `"device_id":"box:gpu0","command":["true"],"submitter":"ann"}`); job.LimitOfDevice != want {
+				t.Errorf("with %q, the submission returns %+v", option, job)
+			}
 			if job := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/j-1", "", 200)).Job; job.LimitOfDevice != want || job.MaxRuntimeSeconds != 3600 {
 				t.Errorf("with %q: %+v", option, job)
 			}

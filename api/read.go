@@ -296,7 +296,7 @@ func (s *server) showJob(v *view, r *http.Request, who Identity) (any, error) {
 	}
 	out.NoContactSince, out.LastContactUnknown = v.noContactSince(job)
 	out.Job.Cards = v.cardsOf(job)
-	out.Job.LimitOfDevice = job.MaxRuntimeS != 0 && !job.RuntimeRequested
+	out.Job.LimitOfDevice = inheritsLimit(job)
 	out.Job.RepeatedBy = v.repeatedBy(model.Dependency{Job: job.FirstRank()})
 	if failed := v.failedJobOf(job); failed != job {
 		out.Job.HeldFor = serviceOf(failed)

@@ -154,7 +154,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		w.Header().Set("Connection", "close") // so that each guess costs a connection
 	}
-	body := wire.Error{Code: refused.code, Message: refused.message, Replaying: replaying, UserPaused: refused.userPaused}
+	body := wire.Error{Code: refused.code, Message: refused.message, Replaying: replaying, UserPaused: refused.userPaused, ShortJobsOnly: refused.shortJobsOnly}
 	if s.isCall(r) {
 		_ = s.sendCallError(w, r, refused.status, body)
 		return
@@ -174,10 +174,11 @@ const (
 // refusal is an error response: a status, a code for programs, and a message for people that names
 // the next step.
 type refusal struct {
-	status     int
-	code       string
-	message    string
-	userPaused bool // see wire.Error
+	status        int
+	code          string
+	message       string
+	userPaused    bool // see wire.Error
+	shortJobsOnly bool // see wire.Error
 }
 
 func (r *refusal) Error() string { return r.code + ": " + r.message }
@@ -331,7 +332,7 @@ func rejected(result command.Result) *refusal {
 		code = wire.CodeNoDevice // the ancestor's name for it
 	}
 	refused := refuse(code, "%s", cmp.Or(result.Message, "the request was rejected ("+code+")"))
-	refused.userPaused = result.UserPaused
+	refused.userPaused, refused.shortJobsOnly = result.UserPaused, result.ShortJobsOnly
 	return refused
 }
 

@@ -80,6 +80,7 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 	}
 	out := wireJob(c.who, result.Jobs[0])
 	out.Cards = s.cardsAfterSubmit(ctx, result.Jobs[0])
+	out.LimitOfDevice = inheritsLimit(result.Jobs[0])
 	out.SharedHosts = s.sharedHosts(ctx, result.Jobs[0])
 	out.DiskWarning = s.diskWarning(result.Jobs[0])
 	return out, nil

@@ -68,8 +68,8 @@ func (v *view) addAdvice(e *wire.Explain, r adviceRequest, compute func() []fsm.
 	}
 	for _, a := range v.forecasts.advice.spend(compute) {
 		e.Advice = append(e.Advice, wire.Advice{
-			MaxRuntimeSeconds: a.MaxRuntimeS, Count: int(a.Count), Hosts: int(a.Hosts), Preemptible: a.Preemptible,
-			WaitSeconds: (a.WaitMS + 999) / 1000, KeepsPlace: a.InPlace,
+			MaxRuntimeSeconds: a.MaxRuntimeS, Count: int(a.Count), Hosts: int(a.Hosts), VRAMBytes: a.VRAMBytes, Preemptible: a.Preemptible,
+			WaitSeconds: (a.WaitMS + 999) / 1000, KeepsPlace: a.InPlace, Again: a.Again,
 		})
 	}
 }

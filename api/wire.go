@@ -32,6 +32,9 @@ func optionalCode(code *int32) *int {
 	return &n
 }
 
+// inheritsLimit reports whether a job has a time limit that its submitter did not state.
+func inheritsLimit(j *model.Job) bool { return j.MaxRuntimeS != 0 && !j.RuntimeRequested }
+
 func workerID(host string) string {
 	if host == "" {
 		return ""

@@ -68,6 +68,8 @@ type APIError struct {
 	Replaying bool
 	// UserPaused is true if a no-wait job got no device because of its submitter's unfetched results.
 	UserPaused bool
+	// ShortJobsOnly is true if a no-wait job got no device because the free GPUs require a time limit.
+	ShortJobsOnly bool
 }
 
 // Error returns "code: message".

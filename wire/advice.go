@@ -10,12 +10,13 @@ import (
 )
 
 // Advice suggests changing one option so that a job would start much sooner. Exactly one of
-// MaxRuntimeSeconds, Count, Hosts and Preemptible is set. It is the suggested value for the
-// SubmitRequest field of the same name.
+// MaxRuntimeSeconds, Count, Hosts, VRAMBytes and Preemptible is set. It is the suggested value for
+// the SubmitRequest field of the same name.
 type Advice struct {
 	MaxRuntimeSeconds int64 `json:"max_runtime_seconds,omitempty"`
 	Count             int   `json:"count,omitempty"`
 	Hosts             int   `json:"hosts,omitempty"`
+	VRAMBytes         int64 `json:"vram_bytes,omitempty"`
 	Preemptible       bool  `json:"preemptible,omitempty"`
 	// WaitSeconds is the longest that the job would wait if the queue does not change. Zero means
 	// that it would start immediately.
@@ -23,6 +24,8 @@ type Advice struct {
 	// KeepsPlace is set if POST /v1/jobs/{id}/change can apply the advice, so that the job keeps
 	// its place in the queue. Otherwise, a queued job must be cancelled and then resubmitted.
 	KeepsPlace bool `json:"keeps_place,omitempty"`
+	// Again is set with VRAMBytes if POST /v1/jobs/{id}/again can resubmit the cancelled job.
+	Again bool `json:"again,omitempty"`
 }
 
 // AdviceLines returns one line for each entry in e.Advice, such as "with --gpus 6: in 20 min".
@@ -43,6 +46,8 @@ func (e *Explain) AdviceLines(countFlag string) (lines []string) {
 			option = fmt.Sprint(countFlag, " ", a.Count)
 		case a.Hosts > 0:
 			option = fmt.Sprint("--hosts ", a.Hosts)
+		case a.VRAMBytes > 0:
+			option = "--vram " + model.FormatMemory(a.VRAMBytes)
 		case a.Preemptible:
 			option = "--preemptible"
 		default:
@@ -51,6 +56,8 @@ func (e *Explain) AdviceLines(countFlag string) (lines []string) {
 		line := "with " + option + ": " + a.StartText()
 		if a.KeepsPlace {
 			line += fmt.Sprintf(" (rc change %s %s)", e.JobID, option)
+		} else if a.Again {
+			line += fmt.Sprintf(" (rc kill %s && rc again %[1]s %s)", e.JobID, option)
 		} else if e.JobID != "" {
 			line += fmt.Sprintf(" (cancel %s first, then submit again)", e.JobID)
 		}

@@ -56,4 +56,7 @@ type ExplainedDevice struct {
 	// Display is set for a display GPU, which a job gets only by naming it or selecting its model.
 	// Such a GPU is listed here even if that rule excludes it from Matching.
 	Display bool `json:"display,omitempty"`
+	// ShortJobsOnly is set if the job skips this GPU, which is kept for jobs that state a time limit.
+	// Such a GPU is not in Free.
+	ShortJobsOnly bool `json:"short_jobs_only,omitempty"`
 }

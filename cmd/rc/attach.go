@@ -57,7 +57,7 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 		a.logf("job %s: %s", r.Job.ID, describe.EndText(r.Job))
 		return nil
 	}
-	a.logf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job))
+	a.logf("job %s %s", r.Job.ID, describe.Assignment(r.Job))
 	defer r.WatchAttempts(a.ctx, r.Job)()
 	if err := r.Stream(r.app.stdout, r.app.stderr, r.merge); err != nil {
 		return err

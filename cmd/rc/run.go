@@ -378,7 +378,7 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		return r.exit() // it never started, so it has no output
 	}
 	if !r.Exec && !r.Copies {
-		r.app.logRoutine(fmt.Sprintf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job)))
+		r.app.logRoutine(fmt.Sprintf("job %s %s", r.Job.ID, describe.Assignment(r.Job)))
 	}
 	r.app.endRoutine()
 	defer r.app.prepareFetch(r.Job.Volumes)()
@@ -453,7 +453,7 @@ func (r *runner) exit() error {
 func (r *runner) detach(next string) error {
 	where := "queued for " + r.Target
 	if r.Job.State != "queued" {
-		where = "assigned to " + describe.DevicesWithCards(r.Job)
+		where = describe.Assignment(r.Job)
 	} else if after := describe.AfterText(r.Job); after != "" {
 		where += ", " + after
 	}

@@ -6,6 +6,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/internal/typed"
+	"rcd/model"
 	"rcd/model/selector"
 	"rcd/wire"
 )
@@ -83,4 +84,18 @@ func HasGPU(d wire.DeviceView) bool { return d.Load != nil || effectiveLabel(d, 
 // DevicesWithCards is ShortDevices with the model and the memory: "box:gpu0 (RTX 4090, 24G)".
 func DevicesWithCards(job *wire.Job) string {
 	return human.WithNote(ShortDevices(job), human.Clean(wire.CardsText(job.Cards)))
+}
+
+// Assignment returns a phrase such as "assigned to box:gpu0 (A100)", followed by InheritedLimit.
+func Assignment(job *wire.Job) string {
+	return "assigned to " + DevicesWithCards(job) + InheritedLimit(job)
+}
+
+// InheritedLimit returns a clause with the time limit that a job has received from its devices, or
+// "". The user did not state that limit, and would otherwise learn of it when the job is killed.
+func InheritedLimit(job *wire.Job) string {
+	if !job.LimitOfDevice {
+		return ""
+	}
+	return ", with an inherited time limit of " + model.Seconds(job.MaxRuntimeSeconds)
 }

@@ -112,6 +112,9 @@ func deviceNotes(d wire.ExplainedDevice) (notes []string) {
 	if d.NotDeclared {
 		notes = append(notes, "no longer declared by its host")
 	}
+	if d.ShortJobsOnly {
+		notes = append(notes, "only for jobs with --max-runtime "+human.Duration(time.Duration(d.CeilingSeconds)*time.Second)+" or less")
+	}
 	if !d.Tolerates {
 		notes = append(notes, "allows "+human.Duration(time.Duration(d.CeilingSeconds)*time.Second)+" at most")
 	}

@@ -141,10 +141,22 @@ func TestAdviceNamesTheOptionTheStartAndTheNextStep(t *testing.T) {
 		{wire.Explain{Selector: "vram"}, wire.Advice{Count: 2}, "--count", "with --count 2: now"},
 		{wire.Explain{}, wire.Advice{Hosts: 2, WaitSeconds: 185 * 60}, "", "with --hosts 2: in 3 h 5 min"},
 		{wire.Explain{JobID: "j-1"}, wire.Advice{Preemptible: true}, "", "with --preemptible: now (cancel j-1 first, then submit again)"},
+		{wire.Explain{JobID: "j-1"}, wire.Advice{VRAMBytes: 19 << 30, Again: true}, "", "with --vram 19G: now (rc kill j-1 && rc again j-1 --vram 19G)"},
 	} {
 		c.explain.Advice = []wire.Advice{c.advice, {WaitSeconds: 1}} // the second has an option of a newer controller
 		if got := c.explain.AdviceLines(c.flag); !slices.Equal(got, []string{c.want}) {
 			t.Errorf("%q, want %q", got, c.want)
+		}
+	}
+}
+
+func TestAnAssignmentNamesOnlyAnInheritedTimeLimit(t *testing.T) {
+	for inherited, want := range map[bool]string{
+		false: "assigned to box:gpu0",
+		true:  "assigned to box:gpu0, with an inherited time limit of 2h",
+	} {
+		if got := Assignment(&wire.Job{DeviceID: "box:gpu0", MaxRuntimeSeconds: 7200, LimitOfDevice: inherited}); got != want {
+			t.Errorf("%q, want %q", got, want)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (e Waiting) String() string {
 type Assigned struct{ Job *wire.Job }
 
 func (e Assigned) String() string {
-	return describe.JobName(e.Job) + " assigned to " + describe.DevicesWithCards(e.Job)
+	return describe.JobName(e.Job) + " " + describe.Assignment(e.Job)
 }
 
 // Ended means that a job or a hold has ended.

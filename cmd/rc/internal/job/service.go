@@ -173,7 +173,7 @@ func (t *serviceStart) report(ctx context.Context, s *wire.Service) {
 		}
 		where := describe.Ranges(strings.Join(s.Devices, ","))
 		if j, err := t.Client.Job(ctx, s.Job); err == nil {
-			where = human.WithNote(where, wire.CardsText(j.Cards))
+			where = human.WithNote(where, wire.CardsText(j.Cards)) + describe.InheritedLimit(j)
 		}
 		t.emit(ServiceNote{fmt.Sprintf("job %s assigned to %s; waiting until %s", s.Job, where, until)})
 		t.readOutput(ctx)

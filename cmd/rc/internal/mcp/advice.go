@@ -32,6 +32,8 @@ func adviceLines(e *wire.Explain) (text string) {
 			argument = fmt.Sprintf(`"max_runtime":%q`, human.Duration(time.Duration(a.MaxRuntimeSeconds)*time.Second))
 		case a.Count > 0:
 			argument = fmt.Sprintf(`"gpus":%d`, a.Count)
+		case a.VRAMBytes > 0:
+			argument = fmt.Sprintf(`"vram":%q`, model.FormatMemory(a.VRAMBytes))
 		default:
 			continue
 		}
