@@ -26,6 +26,9 @@ const (
 	slotsFormat = "%d %d %d %t" // Devices, HostDevices, Slots, InSlot
 )
 
+// partsAttr has Share.Parts for a lease on a part of a GPU. Only cpu.weight depends on it.
+const partsAttr = "user.rc.parts"
+
 // shareControllers are the controllers that enforce shares, with what a kernel needs to have them.
 var shareControllers = []struct{ name, fix string }{
 	{"cpu", "use a kernel with CONFIG_CGROUP_SCHED"},
@@ -168,6 +171,9 @@ func (l lease) mark() error {
 	if s.Slots > 0 {
 		err = unix.Setxattr(l.path, slotsAttr, fmt.Appendf(nil, slotsFormat, s.Devices, s.HostDevices, s.Slots, s.InSlot), 0)
 	}
+	if err == nil && s.Parts > 0 {
+		err = unix.Setxattr(l.path, partsAttr, []byte(strconv.Itoa(s.Parts)), 0)
+	}
 	if err == nil {
 		err = unix.Setxattr(l.path, shareAttr, fmt.Appendf(nil, "%d/%d", devices, of), 0)
 	}
@@ -238,6 +244,9 @@ func readLease(path string) (l lease, ok bool) {
 	if n, err = unix.Getxattr(path, slotsAttr, raw); err == nil {
 		_, err = fmt.Sscanf(string(raw[:n]), slotsFormat, &l.share.Devices, &l.share.HostDevices, &l.share.Slots, &l.share.InSlot)
 		ok = err == nil
+	}
+	if n, err = unix.Getxattr(path, partsAttr, raw); err == nil {
+		l.share.Parts, _ = strconv.Atoi(string(raw[:n])) // 0 after an error
 	}
 	return l, ok
 }

@@ -21,6 +21,9 @@ type Share struct {
 
 	Slots  int  `cbor:"-"` // of the host
 	InSlot bool `cbor:"-"` // the lease has a slot in place of devices
+	// Parts is the number of parts of the lease's GPU, or 0 if the lease has no part. HostDevices then counts
+	// each device so many times.
+	Parts int `cbor:"-"`
 }
 
 // slotsPart: the slots of a host with devices together have one of so many parts of it.
@@ -79,7 +82,7 @@ func (s Share) weight() uint64 {
 	if s.InSlot && s.HostDevices > 0 {
 		return uint64(max(s.HostDevices*weightPerDevice/((slotsPart-1)*max(s.Slots, 1)), 1))
 	}
-	return uint64(min(max(s.Devices, 1)*weightPerDevice, maxWeight))
+	return uint64(min(max(s.Devices, 1)*weightPerDevice/max(s.Parts, 1), maxWeight))
 }
 
 // HostCapacity returns the size of the host for the jobs that this process starts: that of the machine,

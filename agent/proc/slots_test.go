@@ -85,3 +85,15 @@ func TestMappedFilesDoNotCountForALimit(t *testing.T) {
 		}
 	}
 }
+
+func TestThePartsOfAGPUTogetherHaveItsCPUWeight(t *testing.T) {
+	path, part := t.TempDir(), Share{Devices: 1, HostDevices: 32, Parts: 4}
+	if err := (lease{path: path, share: part}).mark(); errors.Is(err, unix.EOPNOTSUPP) {
+		t.Skip("the temporary directory has no extended attributes")
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	if l, ok := readLease(path); !ok || l.share.weight() != weightPerDevice/4 {
+		t.Errorf("the guard reads %+v with the weight %d, want %d", l.share, l.share.weight(), weightPerDevice/4)
+	}
+}

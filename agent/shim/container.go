@@ -173,6 +173,7 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 		return err
 	}
 	preferCachesOfImage(p.Env, image)
+	followImageForJAX(p.Env, image)
 	if len(c.GPUs) > 0 {
 		avoidNUMACalls(p.Env, image)
 	}
@@ -501,6 +502,11 @@ func (r *Result) setProgram(engine string, state *container.State, killed bool) 
 // grace period for the processes of the job.
 func (h *Handle) stopContainer(ctx context.Context) time.Duration {
 	c, grace := h.order.Spec.Container, h.order.Spec.Grace
+	h.mu.Lock()
+	if h.urgent.Reason != "" {
+		grace = 0
+	}
+	h.mu.Unlock()
 	if c == nil || c.Stop(ctx, grace) != nil {
 		return grace
 	}

@@ -100,3 +100,10 @@ func TestAnInterruptedProgramOutlivesItsWrapperInAContainer(t *testing.T) {
 	cfg, _ := contained(t, "child", "save")
 	wantSaved(t, start(t, cfg), ctrlC)
 }
+
+func TestAContainerAboveItsPartGetsNoGracePeriod(t *testing.T) {
+	wantKilledWithoutGrace(t, func(t *testing.T) Config {
+		cfg, _ := contained(t, "signals", "9")
+		return cfg
+	})
+}

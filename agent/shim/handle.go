@@ -41,6 +41,7 @@ type Handle struct {
 	status  Status        // guarded by mu
 	changed chan struct{} // guarded by mu; closed and replaced at each change
 	kill    model.Kill    // guarded by mu; the requested kill
+	urgent  model.Kill    // guarded by mu; the requested kill that ends all grace periods
 	result  Result        // guarded by mu; valid after the end
 	err     error         // guarded by mu; why an ended job has no result
 	shim    proc.ID       // guarded by mu; zero if unknown
@@ -143,11 +144,14 @@ func (h *Handle) Done() <-chan struct{} { return h.ended }
 // outcome is SupervisorDied without an exit code.
 //
 // If the cause is Graceful, the job first gets a signal and time, and another kill can override that; see
-// model.Kill.Replaces.
+// model.Kill.Replaces. model.KillAbovePart sends SIGKILL immediately, even if an earlier kill keeps its reason.
 func (h *Handle) Kill(kill model.Kill) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	kill.Reason = killReason(strings.ToValidUTF8(kill.Reason, "?"))
+	if kill.Cause == model.KillAbovePart {
+		h.urgent = kill
+	}
 	switch {
 	case h.kill.Reason == "":
 		h.kill = kill
@@ -334,9 +338,10 @@ func (h *Handle) sendOrders(ctx context.Context, conn net.Conn) {
 	ping := time.NewTicker(keepalive)
 	defer ping.Stop()
 	var sent int64 // on this connection
+	var urgentSent bool
 	for {
 		h.mu.Lock()
-		kill := h.kill
+		kill, urgent := h.kill, h.urgent
 		pending := kill.Replaces(h.status.Killing) && !h.withholdsKill()
 		extend, consumed := h.extension(), h.consumed
 		h.mu.Unlock()
@@ -354,6 +359,12 @@ func (h *Handle) sendOrders(ctx context.Context, conn net.Conn) {
 		}
 		if send(conn, m) != nil {
 			return
+		}
+		if urgent.Reason != "" && !urgentSent { // second, so that an earlier kill keeps its reason
+			urgentSent = true
+			if send(conn, message{Type: typeKill, Kill: &urgent}) != nil {
+				return
+			}
 		}
 		select {
 		case <-h.wakeup:

@@ -19,6 +19,11 @@ type Limits struct {
 	CPUs   int    `cbor:"2,keyasint,omitempty"` // as requested, which is not enforced; 0: no request
 	// Slots is the number of slots that the host had when the lease began. The share depends on it.
 	Slots int `cbor:"3,keyasint,omitempty"`
+	// Parts is as in proc.Share.
+	Parts int `cbor:"4,keyasint,omitempty"`
+	// VRAM is the GPU memory that the lease has requested, in bytes; 0: no request. The agent enforces
+	// the size of a part instead.
+	VRAM uint64 `cbor:"5,keyasint,omitempty"`
 }
 
 // writeLimits stores the limits of a spec, before the spec itself.
@@ -33,6 +38,7 @@ func writeLimits(dir string, s Spec) error {
 func readLimits(dir string, s *Spec) {
 	if readRecord(dir, limitsName, kindLimits, &s.Limits) == nil && s.Share != nil {
 		s.Share.Slots, s.Share.InSlot = s.Limits.Slots, len(s.Devices) > 0 && model.IsSlot(s.Devices[0])
+		s.Share.Parts = s.Limits.Parts
 	}
 }
 

@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,9 @@ type running struct {
 	mainExit   *exit
 	warningDue bool       // at that exit
 	sweeping   chan swept // nil before the sweep
+
+	hurried  bool           // see hurry
+	hurrying sync.WaitGroup // its goroutine
 }
 
 // watch waits until all processes of the job have ended. The main process exits or is killed; then
@@ -32,6 +36,7 @@ type running struct {
 func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 	r := &running{supervisor: s, job: job, reaper: newReaper()}
 	go r.reaper.run(job.PID)
+	defer r.hurrying.Wait()
 	started()
 
 	defer s.limit.start().Stop()
@@ -83,6 +88,9 @@ func (s *supervisor) watch(job proc.ID, p *pump, started func()) Result {
 
 func (r *running) receiveKill(kill model.Kill) {
 	switch {
+	case kill.Cause == model.KillAbovePart:
+		r.kill(kill)
+		r.hurry()
 	case !kill.Cause.Graceful(), kill.Cause == model.KillInterrupt && r.sweeping != nil:
 		r.kill(kill)
 	case kill.Replaces(r.stop) && r.runs():
@@ -173,7 +181,11 @@ func (r *running) kill(kill model.Kill) {
 	}
 	r.killedFor = &kill
 	r.board.change(func(st *Status) { st.Killing = kill })
-	if r.sweeping == nil {
+	switch {
+	case r.sweeping != nil:
+	case kill.Cause == model.KillAbovePart:
+		r.startSweep(0, 0)
+	default:
 		r.startSweep(r.noticeOf(kill, r.job, r.warning), r.order.Spec.Grace)
 	}
 }

@@ -1,0 +1,63 @@
+package shim
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/container"
+	"rcd/agent/proc"
+	"rcd/internal/hostenv"
+)
+
+// This file has what the shim does for a job on a part of a GPU.
+
+// hurry sends SIGKILL to the job while its sweep runs, which may have begun with a grace period. The
+// job holds memory that its neighbors need. The sweep then finds no processes, and reports any that
+// survive.
+func (r *running) hurry() {
+	if r.hurried {
+		return
+	}
+	r.hurried = true
+	c, job := r.order.Spec.Container, r.job
+	if c == nil {
+		target := proc.Target{Root: job, Above: r.self, Marks: r.order.marks(), Cgroup: r.process.Cgroup}
+		r.hurrying.Go(func() { _, _ = proc.KillTree(context.Background(), target, 0) })
+		return
+	}
+	// The engine's client must survive to deliver the last output. An engine can be slow, so the
+	// container's processes are killed directly where that is possible.
+	first := r.containerPID
+	r.hurrying.Go(func() {
+		members, _ := r.members(job)
+		if i := slices.IndexFunc(members, func(p proc.Process) bool { return p.PID == first }); i >= 0 && c.Inside == "" {
+			if proc.Signal(members[i].ID, unix.SIGKILL) == nil {
+				return // the kernel kills the rest of its PID namespace
+			}
+		}
+		_ = c.Signal(context.Background(), int(unix.SIGKILL)) // fails if the sweep was faster
+	})
+}
+
+// JAX reads its share of a GPU's memory from one of these variables, and refuses to start with both.
+// Only recent versions know JAXFractionEnv.
+const (
+	JAXFractionEnv    = "XLA_CLIENT_MEM_FRACTION"
+	OldJAXFractionEnv = "XLA_PYTHON_CLIENT_MEM_FRACTION"
+)
+
+// followImageForJAX moves the host's value for JAX to the variable that the image sets.
+func followImageForJAX(env map[string]string, image container.Image) {
+	defaults, value := hostenv.In(env), env[OldJAXFractionEnv]
+	inImage := slices.ContainsFunc(image.Env, func(entry string) bool { return strings.HasPrefix(entry, JAXFractionEnv+"=") })
+	if !inImage || !defaults.Has(OldJAXFractionEnv, value) {
+		return
+	}
+	delete(env, OldJAXFractionEnv)
+	delete(defaults, OldJAXFractionEnv)
+	env[JAXFractionEnv], defaults[JAXFractionEnv] = value, value
+	defaults.Record(env)
+}
