@@ -42,6 +42,7 @@ func (a *agent) confine(j *job, spec *shim.Spec) (err error) {
 	if access.GPUs > 1 && spec.Kind == model.KindJob {
 		derive(processesEnv, strconv.Itoa(access.GPUs))
 	}
+	a.addMemoryVariables(j, spec)
 	slices.Sort(spec.Derived)
 	if _, own := spec.Env[gpuUUIDsEnv]; !own {
 		spec.Env[gpuUUIDsEnv] = strings.Join(access.UUIDs, ",")

@@ -23,6 +23,7 @@ import (
 func (a *agent) newHealth() *gpu.Health {
 	h := gpu.NewHealth(a.gpus, func() map[uint64]probe.Meaning { return a.settings().XIDs }, a.holders)
 	h.Stop, h.Trees, h.HasCommand = a.stopOnBrokenGPU, a.jobTrees, a.hasCommand
+	h.Kill = a.killAbovePart
 	h.Restore(a.bootID)
 	return h
 }

@@ -29,7 +29,10 @@ func (a *agent) leaseShare(j *job) proc.Share {
 	}
 	// The numbers repeat between the agents of a machine.
 	name := fmt.Sprintf("%s-%08x", outer.name(), crc32.ChecksumIEEE([]byte(a.config.DataDir)))
-	return proc.Share{Lease: name, Devices: max(len(a.leased(j)), 1), HostDevices: len(a.deviceNames()), Slots: j.limits.Slots, InSlot: j.inSlot()}
+	return proc.Share{
+		Lease: name, Devices: max(len(a.leased(j)), 1), HostDevices: len(a.deviceNames()) * max(j.limits.Parts, 1),
+		Slots: j.limits.Slots, InSlot: j.inSlot(), Parts: j.limits.Parts,
+	}
 }
 
 // shareOf returns the part of the host's CPUs and memory that the lease of a job has; nil: none is set.
@@ -44,7 +47,7 @@ func (a *agent) shareOf(j *job) *proc.Share {
 // limitsOf returns the limits of a job that is about to start. A job inside another one stays within the
 // limits of that, and the lease keeps its share if the number of slots has changed since.
 func (a *agent) limitsOf(j *job, start *wire.StartJob) (shim.Limits, error) {
-	limits := shim.Limits{Slots: len(a.slotNames())}
+	limits := shim.Limits{Slots: len(a.slotNames()), Parts: a.partsOf(j), VRAM: uint64(max(start.VRAMBytes, 0))}
 	if j.hold != 0 {
 		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
 		if err != nil {

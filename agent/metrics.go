@@ -17,8 +17,8 @@ var (
 	metricContact  = metrics.Gauge("rc_agent_leader_contact_age_seconds", "Time since the last message of a leader; missing before the first one.")
 	metricJobs     = metrics.Gauge("rc_agent_jobs", "Jobs on the host. Ended ones wait until the leader has their result.", "phase")
 	metricActivity = metrics.Gauge("rc_gpu_utilization_ratio", "Utilisation of a GPU in its last sample, which is at most 30 s old.", "device", "job_id")
-	metricUsed     = metrics.Gauge("rc_gpu_memory_used_bytes", "Memory in use on a GPU.", "device", "job_id")
-	metricMemory   = metrics.Gauge("rc_gpu_memory_size_bytes", "Memory of a GPU.", "device")
+	metricUsed     = metrics.Gauge("rc_gpu_memory_used_bytes", "Memory in use on a GPU, or by the lease on a part of a GPU.", "device", "job_id")
+	metricMemory   = metrics.Gauge("rc_gpu_memory_size_bytes", "Memory of a GPU, or the limit of a part.", "device")
 	metricErrors   = metrics.Total("rc_gpu_memory_errors_total", "Uncorrectable memory errors of a GPU since its driver was loaded.", "device")
 )
 
@@ -92,6 +92,8 @@ func (a *agent) readMetrics(r *http.Request, emit metrics.Emit) {
 			emit(metricUsed, float64(load.UsedBytes), device, job)
 			emit(metricMemory, float64(load.TotalBytes), device)
 		}
-		emit(metricErrors, float64(load.Uncorrected), device)
+		if !a.gpus.IsPart(name) {
+			emit(metricErrors, float64(load.Uncorrected), device)
+		}
 	}
 }

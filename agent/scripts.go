@@ -195,6 +195,9 @@ func (a *agent) runOnRelease(j *job) {
 func (a *agent) verifyScripts() check {
 	v := &script.Verifier{Runner: a.scripts, Config: func() script.VerifyConfig { return a.settings().Verify }, Log: a.log}
 	return check{name: "verify scripts", lease: true, applies: v.Enabled, inspect: func(ctx context.Context, j *job, _ model.Outcome) finding {
+		if a.partsOf(j) > 0 { // the scripts expect an empty GPU, and may reset it
+			return finding{}
+		}
 		holder, devices := a.holderOf(j), a.leased(j)
 		found := make([][]model.Fault, len(devices))
 		var wait sync.WaitGroup

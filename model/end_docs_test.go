@@ -19,7 +19,7 @@ var endMeanings = map[EndKind]string{
 	EndSupervisorDied: "The job's supervisor process died, so the exit code is unknown.",
 	EndTimedOut:       "The job reached its own time limit or its GPU's time limit.",
 	EndSignaled:       "The program was terminated by a signal that rc did not send. The `signal` field identifies the signal.",
-	EndOutOfMemory:    "rc or the kernel killed the job because it exceeded `--mem` or the host ran out of memory.",
+	EndOutOfMemory:    "rc or the kernel killed the job because it exceeded `--mem` or the memory limit of its [GPU part](resources.md#gpu-parts), or because the host ran out of memory.",
 	EndIdle:           "The job printed nothing for longer than `--idle-timeout`.",
 	EndUnattended:     "The job required a connected client, for example on its terminal, but no client was connected.",
 	EndReleased:       "A user released the job's GPUs.",

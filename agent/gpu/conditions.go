@@ -67,6 +67,27 @@ func addClocks(c *model.GPUConditions, now probe.Clocks, seconds uint32) {
 	}
 }
 
+// meterNeighbors names the first job on another part of the GPU in the conditions of a part's jobs.
+// Such a job disturbs a benchmark, but is expected, so it causes no warning. The caller holds mu.
+func (h *Health) meterNeighbors(device string, use probe.Use, seen map[int]owner) {
+	i := slices.IndexFunc(use.Processes, func(p probe.Process) bool { return seen[p.PID].Job != 0 && !seen[p.PID].Leased })
+	if i < 0 {
+		return
+	}
+	for _, m := range h.measuring(device) {
+		if m.Shared {
+			continue
+		}
+		m.Shared = true
+		h.changeConditions(m, device, func(c *model.GPUConditions) {
+			if c.Outside != model.OutsideSeen {
+				c.Outsider = "job " + model.JobID(seen[use.Processes[i].PID].Job) + " on another part of the GPU"
+			}
+		})
+		h.saveSoon()
+	}
+}
+
 // minComputeBytes is less than a CUDA context takes, so a smaller process does not compute.
 const minComputeBytes = 32 << 20
 
@@ -80,7 +101,7 @@ func isOfDesktop(p probe.Process) bool {
 // meterOutside takes the result of a read. Unlike for the label, a small process counts too: it can take
 // any part of the GPU's time. A small process of a desktop is only named. The caller holds mu.
 func (h *Health) meterOutside(device string, use probe.Use, seen map[int]owner, wsl bool) {
-	found, who := model.OutsideNone, h.of(device).outside.now
+	found, who := model.OutsideNone, h.outsideOf(device).now
 	if use.Unlisted || wsl {
 		found = model.OutsideNotRead
 	}

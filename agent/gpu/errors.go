@@ -59,8 +59,8 @@ func (e jobError) String() string {
 	return e.xid.String() + ": " + e.detail
 }
 
-// report adds an error of a device's GPU to the jobs on the device, because the driver does not say
-// which one caused it. If the error concerns the device, report removes it from the pool.
+// report adds an error of a device's GPU to all jobs on the GPU, because the driver does not say
+// which one caused it. If the error concerns the GPU, report removes it and its parts from the pool.
 func (h *Health) report(device string, e probe.Event) { h.reportChecked(device, e, model.CheckNone) }
 
 // reportChecked is report for an error whose fault a check may answer.
@@ -70,7 +70,8 @@ func (h *Health) reportChecked(device string, e probe.Event, check model.Check) 
 		h.devices.Log.Debug("error of a GPU ignored", "device", device, "err", err)
 		return
 	}
-	holders := h.holders(device)
+	device = h.devices.cardName(device)
+	all := h.tenantsOf(device)
 	h.mu.Lock()
 	s := h.of(device)
 	again := time.Since(s.reported[e.XID]) < repeatAfter && !s.reported[e.XID].IsZero()
@@ -83,15 +84,19 @@ func (h *Health) reportChecked(device string, e probe.Event, check model.Check) 
 		}
 		s.reported[e.XID] = time.Now()
 	}
-	whose := cmp.Or(jobIDs(holders), "no job")
-	for _, j := range holders {
-		err.beside = jobIDs(slices.DeleteFunc(slices.Clone(holders), func(other Job) bool { return other == j }))
-		isNew := s.add(j, err)
-		again = again && !isNew
-		if isNew {
-			h.saveSoon()
+	var holders []Job
+	for _, t := range all {
+		holders = append(holders, t.holders...)
+		for _, j := range t.holders {
+			err.beside = jobIDs(slices.DeleteFunc(slices.Clone(t.holders), func(other Job) bool { return other == j }))
+			isNew := t.add(j, err)
+			again = again && !isNew
+			if isNew {
+				h.saveSoon()
+			}
 		}
 	}
+	whose := cmp.Or(jobIDs(holders), "no job")
 	h.mu.Unlock()
 	if again {
 		return
@@ -99,10 +104,13 @@ func (h *Health) reportChecked(device string, e probe.Event, check model.Check) 
 	h.devices.Log.Warn("error of a GPU", "device", device, "err", err, "means", err.xid.Meaning, "while_held_by", whose)
 	if err.xid.Meaning == probe.MeansDevice {
 		uuid := h.devices.UUID(device)
-		h.devices.raise(model.Fault{
+		fault := model.Fault{
 			Device: device, Check: check, Cause: commonCause(err.String(), uuid),
 			Detail: fmt.Sprintf("%s; GPU %s, held by %s", err, uuid, whose),
-		})
+		}
+		for _, f := range h.devices.onAllNames(fault) {
+			h.devices.raise(f)
+		}
 	}
 }
 
@@ -112,34 +120,37 @@ func (h *Health) reportGone(device string) {
 	if reasons, _ := h.devices.Unfit([]string{device}); len(reasons) == 0 {
 		return
 	}
-	holders := h.holders(device)
+	all := h.tenantsOf(device)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := h.of(device)
-	for _, j := range holders {
-		if !slices.ContainsFunc(s.errors[j], jobError.dooms) {
-			s.add(j, jobError{xid: gone, times: 1, first: time.Now()})
-			h.saveSoon()
+	for _, t := range all {
+		for _, j := range t.holders {
+			if !slices.ContainsFunc(t.errors[j], jobError.dooms) {
+				t.add(j, jobError{xid: gone, times: 1, first: time.Now()})
+				h.saveSoon()
+			}
 		}
 	}
 }
 
 // find returns the index of an error among those of a job, or -1.
-func (s *state) find(job Job, xid uint64) int {
-	return slices.IndexFunc(s.errors[job], func(e jobError) bool { return e.xid.Number == xid })
+func (t *tenancy) find(job Job, xid uint64) int {
+	return slices.IndexFunc(t.errors[job], func(e jobError) bool { return e.xid.Number == xid })
 }
 
 // add adds an error to a job. It reports whether it is the first of its kind.
-func (s *state) add(job Job, err jobError) bool {
-	list := s.errors[job]
-	if i := s.find(job, err.xid.Number); i >= 0 {
+func (t *tenancy) add(job Job, err jobError) bool {
+	list := t.errors[job]
+	if i := t.find(job, err.xid.Number); i >= 0 {
 		list[i].times++
 		return false
 	}
-	if len(list) >= maxErrors && !err.dooms() {
+	// The errors of a part's neighbors must not crowd out those of the device.
+	essential := err.dooms() || (t.parts > 1 && err.xid.Meaning == probe.MeansDevice)
+	if len(list) >= maxErrors && !essential {
 		return false
 	}
-	s.errors[job] = append(list, err)
+	t.errors[job] = append(list, err)
 	return true
 }
 
@@ -152,9 +163,11 @@ func (h *Health) stopDoomed() {
 	var doomed []Job
 	h.mu.Lock()
 	for _, s := range h.gpus {
-		for job, list := range s.errors {
-			if slices.ContainsFunc(list, due) {
-				doomed = append(doomed, job)
+		for _, t := range s.tenancies {
+			for job, list := range t.errors {
+				if slices.ContainsFunc(list, due) {
+					doomed = append(doomed, job)
+				}
 			}
 		}
 	}
@@ -188,7 +201,7 @@ func (h *Health) errorsOf(job Job, devices []string) map[string][]jobError {
 	defer h.mu.Unlock()
 	all := map[string][]jobError{}
 	for _, device := range devices {
-		if list := h.of(device).errors[job]; len(list) > 0 {
+		if list := h.on(device).errors[job]; len(list) > 0 {
 			all[device] = slices.Clone(list)
 		}
 	}
@@ -212,6 +225,10 @@ func (h *Health) Conclude(ctx context.Context, job Job, devices []string, failed
 	var notes []string
 	for _, device := range devices {
 		for _, e := range all[device] {
+			ofAnyProgram := h.devices.IsPart(device) && e.xid.Meaning == probe.MeansJob
+			if ofAnyProgram && !failed {
+				continue
+			}
 			text := fmt.Sprintf("%s reported %s", device, e)
 			if e.xid == gone {
 				text = "the driver no longer lists the GPU of " + device
@@ -221,6 +238,9 @@ func (h *Health) Conclude(ctx context.Context, job Job, devices []string, failed
 			}
 			if e.beside != "" {
 				text += " (also used by " + e.beside + ")"
+			}
+			if ofAnyProgram {
+				text += ", possibly caused by a job on another part of the GPU"
 			}
 			notes = append(notes, text)
 			broken = broken || e.xid.Meaning == probe.MeansDevice

@@ -90,13 +90,5 @@ func (h *Health) Read(ctx context.Context, devices []string) { h.readAll(ctx, de
 // Full returns model.FullLabel for each device whose GPU is full, also during a lease. It does not call the
 // driver: Outside, Read and Verify do.
 func (h *Health) Full() map[string]map[string]string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	all := map[string]map[string]string{}
-	for device, s := range h.gpus {
-		if shown := s.outside.full.shown; shown != (outsider{}) {
-			all[device] = map[string]string{model.FullLabel: shown.String()}
-		}
-	}
-	return all
+	return h.outsideLabels(model.FullLabel, func(o *outside) outsider { return o.full.shown })
 }

@@ -37,7 +37,7 @@ type Job struct{ Job, Lease uint64 }
 type Health struct {
 	devices *Devices
 	lib     probe.Health // nil: there is none, and only simulated devices have a state
-	names   []string     // of the devices
+	names   []string     // of the devices, without their parts
 	// simulated are the names of the simulated devices.
 	simulated []string
 	xids      func() map[uint64]probe.Meaning
@@ -50,6 +50,9 @@ type Health struct {
 	// Stop is called each second for a job whose GPU no longer works, until the lease is over. It must
 	// not block. nil: the job continues.
 	Stop func(Job)
+	// Kill is called once for a job whose lease has outgrown its part of a GPU. It must not block.
+	// nil: the job continues.
+	Kill func(Excess)
 	// Trees returns the processes of all jobs of the host that have no outcome. nil: none are known.
 	Trees func() []Tree
 	// HasCommand reports whether a job that is no hold runs on a simulated device. nil: none does.
@@ -61,8 +64,8 @@ type Health struct {
 	saving    sync.Mutex    // guards the file and saveFails; locked before mu
 	saveFails bool
 
-	mu         sync.Mutex // guards what follows
-	gpus       map[string]*state
+	mu         sync.Mutex        // guards what follows
+	gpus       map[string]*state // by the name of the whole GPU
 	meters     map[Job]*meter
 	recordings map[Job]*recording
 	file, boot string    // see Restore
@@ -70,8 +73,12 @@ type Health struct {
 	saved      time.Time // when it was written
 }
 
-// state is the known state of the GPU of one device.
+// state is the known state of one GPU.
 type state struct {
+	whole *tenancy
+	// tenancies are whole and those of the GPU's parts, including parts of an earlier division.
+	tenancies []*tenancy
+
 	answered bool        // at least once, to this agent
 	lost     bool        // as last reported by the driver
 	last     probe.State // of the last read
@@ -82,23 +89,35 @@ type state struct {
 	// or the GPU was in use.
 	idleFrom time.Time
 	reported map[uint64]time.Time
-	errors   map[Job][]jobError // of each job of the lease on the device
-	busy     int                // the number of the latest reads in which it computed without a lease
-	coherent bool               // see SetModels
-	unified  bool               // its memory is that of the host
-	vram     uint64             // its label, in bytes; 0: not known
+	busy     int    // the number of the latest reads in which it computed without a lease
+	coherent bool   // see SetModels
+	unified  bool   // its memory is that of the host
+	vram     uint64 // its label, in bytes; 0: not known
 	// From the last read of its use.
-	byJob    map[uint64]uint64 // bytes of the processes of each job of the lease
 	responds bool
-	loose    uint64 // bytes that may be those of the lease, but of no known job
 	outside  outside
-	lease    *lease // nil: none runs, and the last one has left nothing
+	// partsOutside is outside for the parts of the GPU, which have lower thresholds.
+	partsOutside outside
+	unexplained  lasting // see foreignUse
 	// See sampleDue.
 	sampling bool
 	sampled  time.Time
 	// The last memory that was reported, and when.
 	memory     memory
 	memoryRead time.Time
+}
+
+// tenancy is the state of one device: a whole GPU or one of its parts.
+type tenancy struct {
+	name   string
+	parts  int                // into how many the GPU is divided for this name; 1: it is whole
+	lease  *lease             // nil: none runs, and the last one has left nothing
+	errors map[Job][]jobError // of each job of the lease
+	killed map[uint64]bool    // the jobs of the lease that were passed to Health.Kill
+	// From the last read of the GPU's use.
+	byJob map[uint64]uint64 // bytes of the processes of each job of the lease
+	bytes uint64            // their sum
+	loose uint64            // bytes that may be those of the lease, but of no known job
 }
 
 // NewHealth returns the health of the GPUs of devices, after Declare. xids returns the configured
@@ -127,14 +146,57 @@ func (h *Health) Watches(devices ...string) bool {
 	return false
 }
 
-// of returns the state of a device. The caller holds mu.
+// of returns the state of a device's GPU. The caller holds mu.
 func (h *Health) of(device string) *state {
-	s := h.gpus[device]
+	card := h.devices.cardName(device)
+	s := h.gpus[card]
 	if s == nil {
-		s = &state{reported: map[uint64]time.Time{}, errors: map[Job][]jobError{}}
-		h.gpus[device] = s
+		s = &state{reported: map[uint64]time.Time{}}
+		h.gpus[card] = s
+		for _, name := range h.devices.Names(card) {
+			h.on(name)
+		}
+		s.whole = s.tenancies[0]
 	}
 	return s
+}
+
+// on returns the tenancy of a device. The caller holds mu.
+func (h *Health) on(device string) *tenancy {
+	s := h.of(device)
+	if i := slices.IndexFunc(s.tenancies, func(t *tenancy) bool { return t.name == device }); i >= 0 {
+		return s.tenancies[i]
+	}
+	_, parts := h.devices.Card(device)
+	t := &tenancy{name: device, parts: parts, errors: map[Job][]jobError{}, killed: map[uint64]bool{}}
+	s.tenancies = append(s.tenancies, t)
+	return t
+}
+
+// tenants are the lease and the jobs on a device at one moment.
+type tenants struct {
+	*tenancy
+	was     *lease // tenancy.lease at that moment
+	holders []Job
+}
+
+// tenantsOf returns the tenants of each device on a device's GPU. The caller does not hold mu.
+func (h *Health) tenantsOf(device string) (all []tenants) {
+	h.mu.Lock()
+	h.on(device) // it may be a part of an earlier division
+	for _, t := range h.of(device).tenancies {
+		all = append(all, tenants{tenancy: t, was: t.lease})
+	}
+	h.mu.Unlock()
+	for i := range all {
+		all[i].holders = h.holders(all[i].name)
+	}
+	return all
+}
+
+// isHeld reports whether a job uses one of the devices.
+func isHeld(all []tenants) bool {
+	return slices.ContainsFunc(all, func(t tenants) bool { return len(t.holders) > 0 })
 }
 
 // Run receives the errors of every device, samples the use of jobs and stops those whose GPU no longer
@@ -239,10 +301,13 @@ func (h *Health) readStates(ctx context.Context, devices []string) {
 // lost reports a GPU that no longer works: once for each job, and without a job once until it works
 // again.
 func (h *Health) lost(device string, err error) {
-	holders := h.holders(device)
+	all := h.tenantsOf(device)
 	h.mu.Lock()
 	s := h.of(device)
-	isNew := len(holders) == 0 && !s.lost || slices.ContainsFunc(holders, func(j Job) bool { return s.find(j, probe.XIDOffTheBus) < 0 })
+	isNew := !isHeld(all) && !s.lost
+	for _, t := range all {
+		isNew = isNew || slices.ContainsFunc(t.holders, func(j Job) bool { return t.find(j, probe.XIDOffTheBus) < 0 })
+	}
 	s.answered, s.lost, s.idleFrom = true, true, time.Time{}
 	h.mu.Unlock()
 	if isNew {
@@ -256,7 +321,7 @@ func (h *Health) Used(devices []string) (sum model.GPUUse) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, device := range devices {
-		if s := h.gpus[device]; s != nil {
+		if s := h.gpus[h.devices.cardName(device)]; s != nil {
 			sum.MeasuredMS += s.use.MeasuredMS
 			sum.IdleMS += s.use.IdleMS
 		}
@@ -266,12 +331,12 @@ func (h *Health) Used(devices []string) (sum model.GPUUse) {
 
 // Idle returns the time between the first and the last of the latest reads, in all of which all GPUs of
 // devices were idle; 0: one was in use, or could not be read. It returns false if the use of one is not
-// measured.
+// measured. A part is idle only if its whole GPU is.
 func (h *Health) Idle(devices []string) (idle time.Duration, measured bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i, device := range devices {
-		s := h.gpus[device]
+		s := h.gpus[h.devices.cardName(device)]
 		if s == nil || !s.looked || !s.last.Measured || time.Since(s.read) >= maxBetween {
 			return 0, false
 		}
@@ -289,7 +354,7 @@ func (h *Health) Idle(devices []string) (idle time.Duration, measured bool) {
 // compare reports the errors between the last state of a GPU and the current one. In the first read
 // of this agent, a counter shows no new error, but a condition still needs an operator.
 func (h *Health) compare(device string, now probe.State) {
-	leased := len(h.holders(device)) > 0
+	leased := isHeld(h.tenantsOf(device))
 	h.mu.Lock()
 	s := h.of(device)
 	if s.busy++; leased || now.Utilization < busyUtilization {
@@ -339,7 +404,9 @@ func (h *Health) Recovered() (passed []model.PassedCheck) {
 			continue
 		}
 		if s.last.Recovery == "" && h.Watches(device) {
-			passed = append(passed, model.PassedCheck{Device: device, Check: model.CheckRecovery})
+			for _, name := range h.devices.Names(device) {
+				passed = append(passed, model.PassedCheck{Device: name, Check: model.CheckRecovery})
+			}
 		}
 	}
 	return passed

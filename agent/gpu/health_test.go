@@ -36,7 +36,7 @@ func TestRepeatedErrorsAreLoggedOnce(t *testing.T) {
 		h.report("gpu0", probe.Event{XID: 1000 + x})
 	}
 	s := h.gpus["gpu0"]
-	if e := s.errors[Job{1, 1}]; len(e) != maxErrors || len(s.reported) > maxReported || e[0].times != 1000 {
+	if e := s.whole.errors[Job{1, 1}]; len(e) != maxErrors || len(s.reported) > maxReported || e[0].times != 1000 {
 		t.Errorf("%d errors, %d reported", len(e), len(s.reported))
 	}
 }

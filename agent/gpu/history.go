@@ -78,7 +78,7 @@ func (h *Health) addReadings(r *recording, began time.Time) (added bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, t := range r.series.Tracks {
-		now, at := h.of(t.Device).reading()
+		now, at := h.of(t.Device).reading(h.on(t.Device))
 		if age := at.Sub(began); age >= sampleAfter && r.series.add(i, age, now) {
 			added = true
 		}
@@ -86,18 +86,18 @@ func (h *Health) addReadings(r *recording, began time.Time) (added bool) {
 	return added
 }
 
-// reading returns the last measurement and its time. Utilisation and memory come from two queries, of which
+// reading returns the last measurement of a device and its time. Utilisation and memory come from two queries, of which
 // one may keep failing; its old value is left out.
-func (s *state) reading() (r reading, at time.Time) {
+func (s *state) reading(t *tenancy) (r reading, at time.Time) {
 	at = s.read
 	if s.memoryRead.After(at) {
 		at = s.memoryRead
 	}
-	if s.last.Measured && at.Sub(s.read) < maxCovered {
+	if s.last.Measured && t.parts == 1 && at.Sub(s.read) < maxCovered {
 		r.measured, r.percent = true, int(math.Round(100*min(max(s.last.Utilization, 0), 1)))
 	}
 	if s.memory.size > 0 && at.Sub(s.memoryRead) < maxCovered {
-		r.memory = s.memory
+		r.memory = s.memoryOf(t)
 	}
 	return r, at
 }

@@ -111,7 +111,7 @@ func (h *Health) sight(processes []probe.Process) map[int]sighting {
 	return all
 }
 
-// ownerOf decides whose a process is. active: the lease has not ended.
+// ownerOf decides whose a process is. active: the lease has not ended, and has the whole GPU.
 func (l *lease) ownerOf(p probe.Process, now sighting, active bool) owner {
 	was, known := l.Seen[p.PID]
 	known = known && (was.Start == now.start || was.Start == 0 || now.start == 0)
@@ -126,69 +126,110 @@ func (l *lease) ownerOf(p probe.Process, now sighting, active bool) owner {
 	return owner{Start: now.start, Leased: true}
 }
 
-// read reads the use of a GPU and updates what depends on it. left describes what the last lease still
-// has on the GPU. With begins, the lease on the device starts from this state.
+// observation is one read of a GPU's use.
+type observation struct {
+	use       probe.Use
+	err       error
+	begun     time.Time
+	sightings map[int]sighting
+	wsl       bool
+}
+
+// read reads the use of a device's GPU and updates what depends on it, for all devices on the GPU. left
+// describes what the last lease of device still has there. With begins, its lease starts from this state.
 func (h *Health) read(ctx context.Context, device string, begins bool) (left string, err error) {
-	h.mu.Lock()
-	s := h.of(device)
-	l := s.lease
-	h.mu.Unlock()
-	holders, begun := h.holders(device), time.Now()
-	use, err := h.lib.Use(ctx, h.devices.UUID(device))
-	var sightings map[int]sighting
-	if err == nil {
-		sightings = h.sight(use.Processes)
+	all := h.tenantsOf(device)
+	o := observation{begun: time.Now()}
+	o.use, o.err = h.lib.Use(ctx, h.devices.UUID(device))
+	if o.err == nil {
+		o.sightings = h.sight(o.use.Processes)
 	}
-	wsl := h.onWSL()
+	o.wsl = h.onWSL()
 
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	s.answered = s.answered || err == nil || errors.Is(err, probe.ErrLost)
+	s := h.of(device)
+	s.answered = s.answered || o.err == nil || errors.Is(o.err, probe.ErrLost)
+	s.responds = o.err == nil
 	if s.coherent {
-		use.UsedBytes -= unowned(use)
+		o.use.UsedBytes -= unowned(o.use)
 	}
+	if s.responds {
+		sized := s.withHostMemory(o.use)
+		s.memory, s.memoryRead = memory{sized.UsedBytes, sized.TotalBytes}, time.Now()
+	}
+	var updates []leaseUpdate
+	for _, t := range all {
+		if u, ok := h.updateLease(t, o, begins && t.name == device); ok {
+			updates = append(updates, u)
+			if t.name == device {
+				left = u.left
+			}
+		}
+	}
+	var excesses []Excess
+	if s.responds {
+		h.updateOutside(s, o, updates)
+		excesses = s.takeExcesses(o, updates)
+	}
+	h.mu.Unlock()
+	if h.Kill != nil {
+		for _, e := range excesses {
+			h.Kill(e)
+		}
+	}
+	return left, o.err
+}
+
+// leaseUpdate is what a read has shown about the lease of one device.
+type leaseUpdate struct {
+	*tenancy
+	judged   *lease // has the owners of the processes; empty apart from them if the device has no lease
+	underway bool   // the lease has begun before the read, and has not ended
+	left     string // see leftovers
+}
+
+// updateLease applies a read to one device. It returns false if the read says nothing about the
+// device's lease. The caller holds mu.
+func (h *Health) updateLease(t tenants, o observation, begins bool) (leaseUpdate, bool) {
+	// On a part, only what is proven counts for the lease. Anything else may be a neighbor's.
+	l, use, alone := t.was, o.use, t.parts == 1
 	switch {
 	case begins:
-		l = &lease{Examined: err == nil && hasMemory(use), Unowned: unowned(use), Used: use.UsedBytes, Exact: use.Exact}
+		l = &lease{Examined: alone && o.err == nil && hasMemory(use), Unowned: unowned(use), Used: use.UsedBytes, Exact: use.Exact}
 		l.Accounted = true
-		if len(holders) > 0 {
-			l.Number = holders[0].Lease
+		if len(t.holders) > 0 {
+			l.Number = t.holders[0].Lease
 		}
-		s.lease = l
+		t.lease = l
 		h.saveSoon()
-	case l != s.lease && s.lease != nil:
-		return "", err // the read is older than the lease
-	case s.lease == nil:
+	case l != t.lease && t.lease != nil:
+		return leaseUpdate{}, false // the read is older than the lease
+	case t.lease == nil:
 		l = &lease{}
 	}
-	s.responds = err == nil
-	if err != nil {
-		return "", err
-	}
-	sized := s.withHostMemory(use)
-	s.memory, s.memoryRead = memory{sized.UsedBytes, sized.TotalBytes}, time.Now()
-	if l.Dirty && l.missedBy(use) {
-		return "", nil // it stays dirty
+	staysDirty := l.Dirty && l.missedBy(use)
+	if o.err != nil || staysDirty {
+		return leaseUpdate{}, false
 	}
 	l.Listed = l.Listed || !use.Unlisted
-	active := len(holders) > 0 && holders[0].Lease == l.Number
+	active := len(t.holders) > 0 && t.holders[0].Lease == l.Number
+	u := leaseUpdate{tenancy: t.tenancy, judged: l, underway: active && !begins}
 	seen := make(map[int]owner, len(use.Processes))
 	for _, p := range use.Processes {
-		seen[p.PID] = l.ownerOf(p, sightings[p.PID], active && !begins)
-		if s.lease != nil && seen[p.PID] != l.Seen[p.PID] {
+		seen[p.PID] = l.ownerOf(p, o.sightings[p.PID], u.underway && alone)
+		matters := alone || seen[p.PID].Leased // a neighbor's processes are stored with its own lease
+		if t.lease != nil && matters && seen[p.PID] != l.Seen[p.PID] {
 			h.saveSoon()
 		}
 	}
 	l.Seen = seen
-	h.meterMemory(device, use, seen)
-	underway := active && !begins
-	s.outside.update(sized, begun, l, underway || l.Dirty, s.busy)
-	h.meterOutside(device, use, seen, wsl)
-	if left = l.leftovers(use, wsl); left == "" && !active && s.lease != nil {
-		s.lease = nil
+	h.meterMemory(t.tenancy, use, seen)
+	u.left = l.leftovers(use, o.wsl)
+	if u.left == "" && !active && t.lease != nil {
+		t.lease = nil
 		h.saveSoon()
 	}
-	return left, nil
+	return u, true
 }
 
 // readAll reads the use of the GPUs of devices concurrently, and returns the errors by device.
@@ -276,12 +317,12 @@ func (h *Health) Began(devices []string, since uint64) {
 			continue
 		}
 		h.mu.Lock()
-		s := h.of(device)
-		if s.lease == nil || s.lease.Number != holders[0].Lease { // an earlier agent has not stored it
-			s.lease = &lease{Number: holders[0].Lease}
+		t := h.on(device)
+		if t.lease == nil || t.lease.Number != holders[0].Lease { // an earlier agent has not stored it
+			t.lease = &lease{Number: holders[0].Lease}
 		}
-		if s.lease.Since == 0 || since < s.lease.Since {
-			s.lease.Since = since
+		if t.lease.Since == 0 || since < t.lease.Since {
+			t.lease.Since = since
 		}
 		h.mu.Unlock()
 	}
@@ -292,13 +333,14 @@ func (h *Health) LeaseOver(devices []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, device := range devices {
-		s := h.of(device)
-		if s.lease != nil || len(s.errors) > 0 {
+		t := h.on(device)
+		if t.lease != nil || len(t.errors) > 0 {
 			h.saveSoon()
 		}
-		if s.lease != nil && !s.lease.Dirty {
-			s.lease = nil
+		if t.lease != nil && !t.lease.Dirty {
+			t.lease = nil
 		}
-		clear(s.errors)
+		clear(t.errors)
+		clear(t.killed)
 	}
 }

@@ -18,7 +18,8 @@ type Load struct {
 	probe.State
 }
 
-// Loads returns the load of each GPU that responds, by device. It returns soon after ctx ends.
+// Loads returns the load of each GPU that responds, by device. A part has only the memory of its
+// lease, from the last sample. Loads returns soon after ctx ends.
 func (h *Health) Loads(ctx context.Context) map[string]Load {
 	loads := map[string]Load{}
 	var wait sync.WaitGroup
@@ -34,10 +35,17 @@ func (h *Health) Loads(ctx context.Context) map[string]Load {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			load := Load{Use: use}
-			if s := h.of(device); s.looked && time.Since(s.read) < maxBetween {
+			s := h.of(device)
+			if s.looked && time.Since(s.read) < maxBetween {
 				load.State = s.last
 			}
 			loads[device] = load
+			for _, t := range s.tenancies {
+				if t.parts > 1 && h.isCurrent(t) {
+					m := s.memoryOf(t)
+					loads[t.name] = Load{Use: probe.Use{UsedBytes: m.used, TotalBytes: m.size}}
+				}
+			}
 		})
 	}
 	wait.Wait()
@@ -51,10 +59,14 @@ func (h *Health) Uses(ctx context.Context, host string, devices []string) []wire
 		load, responds := loads[device]
 		if !responds { // a simulated device is not in the library
 			h.mu.Lock()
-			if s := h.gpus[device]; s != nil && s.looked && time.Since(s.read) < maxBetween {
-				load.State = s.last
-				if slices.Contains(h.simulated, device) {
-					load.UsedBytes, load.TotalBytes = s.memory.used, s.memory.size
+			card, parts := h.devices.Card(device)
+			if s := h.gpus[card]; s != nil && s.looked && time.Since(s.read) < maxBetween {
+				if parts == 1 {
+					load.State = s.last
+				}
+				if slices.Contains(h.simulated, card) {
+					m := s.memoryOf(h.on(device))
+					load.UsedBytes, load.TotalBytes = m.used, m.size
 				}
 			}
 			h.mu.Unlock()
@@ -79,16 +91,18 @@ func (h *Health) Latest() map[string]wire.GPULoad {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := map[string]wire.GPULoad{}
-	for device, s := range h.gpus {
-		var load wire.GPULoad
-		if s.last.Measured && time.Since(s.read) < freshFor {
-			load.Utilization = new(int(math.Round(100 * min(max(s.last.Utilization, 0), 1))))
-		}
-		if s.memory.size > 0 && time.Since(s.memoryRead) < freshFor {
-			load.MemoryUsed, load.MemorySize = new(s.memory.used), s.memory.size
-		}
-		if !s.lost && load != (wire.GPULoad{}) {
-			all[device] = load
+	for _, s := range h.gpus {
+		for _, t := range s.tenancies {
+			var load wire.GPULoad
+			if s.last.Measured && t.parts == 1 && time.Since(s.read) < freshFor {
+				load.Utilization = new(int(math.Round(100 * min(max(s.last.Utilization, 0), 1))))
+			}
+			if m := s.memoryOf(t); m.size > 0 && time.Since(s.memoryRead) < freshFor {
+				load.MemoryUsed, load.MemorySize = new(m.used), m.size
+			}
+			if !s.lost && h.isCurrent(t) && load != (wire.GPULoad{}) {
+				all[t.name] = load
+			}
 		}
 	}
 	return all

@@ -32,6 +32,8 @@ type meter struct {
 	Devices []string        `cbor:"4,keyasint"`
 	// Loose is state.loose just before the job, by device; missing: not known. It is never changed.
 	Loose map[string]uint64 `cbor:"5,keyasint"`
+	// Shared is set once a job on another part of the GPU has been seen.
+	Shared bool `cbor:"6,keyasint,omitempty"`
 
 	claimed bool                 // this agent has the job
 	from    time.Time            // since when it is measured; zero: its processes do not run
@@ -51,8 +53,8 @@ func (h *Health) Admit(ctx context.Context, job Job, devices []string, inside bo
 	defer h.mu.Unlock()
 	m := &meter{Job: job, Inside: inside, Devices: devices, Loose: map[string]uint64{}, claimed: true}
 	for _, device := range devices {
-		if s := h.of(device); s.responds {
-			m.Loose[device] = s.loose
+		if t := h.on(device); t.parts == 1 && h.of(device).responds {
+			m.Loose[device] = t.loose
 			h.saveSoon()
 		}
 	}
@@ -67,6 +69,9 @@ func (h *Health) Adopt(job Job, devices []string, inside bool) {
 		h.meters[job] = &meter{Job: job, Inside: inside, Devices: devices}
 	}
 	h.meters[job].claimed = true
+	for _, device := range devices {
+		h.on(device) // it may be a part of an earlier division
+	}
 }
 
 // Measure samples the GPUs of a job, whose processes run, until stop is called.
@@ -111,29 +116,28 @@ func (h *Health) measuring(device string) (all []*meter) {
 }
 
 // meterMemory takes the result of a read. A job has the memory of its processes, and what no job is known
-// for, as far as that has grown since its start. The caller holds mu.
-func (h *Health) meterMemory(device string, use probe.Use, seen map[int]owner) {
-	s := h.of(device)
-	s.loose = unowned(use)
+// for, as far as that has grown since its start on a whole GPU. The caller holds mu.
+func (h *Health) meterMemory(t *tenancy, use probe.Use, seen map[int]owner) {
+	t.loose = unowned(use)
 	byJob, ofLease := map[uint64]uint64{}, uint64(0)
 	for _, p := range use.Processes {
 		switch whose := seen[p.PID]; {
 		case !whose.Leased:
 		case whose.Job == 0:
-			s.loose += p.UsedBytes
+			t.loose += p.UsedBytes
 		default:
 			byJob[whose.Job] += p.UsedBytes
 			ofLease += p.UsedBytes
 		}
 	}
-	s.byJob = byJob
-	for _, m := range h.measuring(device) {
+	t.byJob, t.bytes = byJob, ofLease
+	for _, m := range h.measuring(t.name) {
 		bytes := ofLease
 		if m.Inside {
 			bytes = byJob[m.Job.Job]
 		}
-		if before, known := m.Loose[device]; known && s.loose > before {
-			bytes += s.loose - before
+		if before, known := m.Loose[t.name]; known && t.loose > before {
+			bytes += t.loose - before
 		}
 		if bytes > m.Used.PeakGPUBytes {
 			m.Used.PeakGPUBytes = bytes
@@ -142,18 +146,22 @@ func (h *Health) meterMemory(device string, use probe.Use, seen map[int]owner) {
 	}
 }
 
-// sampleDue starts a sample of each device whose jobs need one. A GPU that hangs delays no other.
+// sampleDue starts a sample of each GPU whose jobs need one. A GPU that hangs delays no other.
 func (h *Health) sampleDue(ctx context.Context, wait *sync.WaitGroup) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, device := range h.names {
-		meters := h.measuring(device)
+		s := h.of(device)
+		var meters []*meter
+		for _, t := range s.tenancies {
+			meters = append(meters, h.measuring(t.name)...)
+		}
 		if len(meters) == 0 {
 			continue
 		}
-		s := h.of(device)
 		young := slices.ContainsFunc(meters, func(m *meter) bool { return time.Since(m.from) < youngFor })
-		often := young || s.unified // the guard of the host's memory needs recent figures
+		divided := slices.ContainsFunc(meters, func(m *meter) bool { return slices.ContainsFunc(m.Devices, h.devices.IsPart) })
+		often := young || divided || s.unified // the limits of parts and the guard of the host's memory need recent figures
 		tooSoon := !often && time.Since(s.sampled) < sampleOldEvery-sampleEvery/2
 		if s.sampling || tooSoon {
 			continue
@@ -172,6 +180,15 @@ func (h *Health) sample(ctx context.Context, device string) {
 	defer h.mu.Unlock()
 	s := h.of(device)
 	s.sampling = false
+	for _, t := range s.tenancies {
+		h.addSample(s, t)
+	}
+}
+
+// addSample adds the last state of a GPU to the figures of the jobs on one of its devices. The
+// driver does not report the utilisation of a part. The caller holds mu.
+func (h *Health) addSample(s *state, t *tenancy) {
+	device := t.name
 	for _, m := range h.measuring(device) {
 		last, counted := m.sampled[device]
 		if !counted {
@@ -182,7 +199,7 @@ func (h *Health) sample(ctx context.Context, device string) {
 			continue
 		}
 		seconds := uint64(min(max(s.read.Sub(last).Round(sampleEvery), sampleEvery), sampleOldEvery) / sampleEvery)
-		if s.last.Measured {
+		if s.last.Measured && t.parts == 1 {
 			m.Used.GPUSamples += seconds
 			m.Used.GPUPercentSum += seconds * uint64(math.Round(100*min(max(s.last.Utilization, 0), 1)))
 		}

@@ -32,7 +32,7 @@ func (h *Health) JobEnded(devices []string, e Ending) {
 	}
 	h.mu.Lock()
 	for _, device := range devices {
-		if l := h.of(device).lease; l != nil {
+		if l := h.on(device).lease; l != nil {
 			l.Accounted, h.unsaved = false, true
 		}
 	}
@@ -46,7 +46,7 @@ func (h *Health) JobEnded(devices []string, e Ending) {
 func (h *Health) disownUnseen(device string) (found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	l := h.of(device).lease
+	l := h.on(device).lease
 	if h.seesHostPIDs || l == nil || !l.Accounted {
 		return false
 	}

@@ -101,6 +101,57 @@ func (o *outside) update(use probe.Use, begun time.Time, l *lease, active bool, 
 	o.full.rename()
 }
 
+// updateOutside takes a read of a GPU, after updateLease has applied it to each device. The caller holds mu.
+func (h *Health) updateOutside(s *state, o observation, updates []leaseUpdate) {
+	sized := s.withHostMemory(o.use)
+	var foreign probe.Use
+	if len(s.tenancies) > 1 {
+		foreign = h.foreignUse(s, sized, o, updates)
+	}
+	if size := h.partSize(s); size > 0 {
+		ofPart := foreign
+		ofPart.TotalBytes = size
+		s.partsOutside.update(ofPart, o.begun, &lease{}, false, s.busy)
+	}
+	partInUse := slices.ContainsFunc(updates, func(u leaseUpdate) bool { return u.parts > 1 && u.underway })
+	for _, u := range updates {
+		switch {
+		case u.parts > 1:
+			h.meterNeighbors(u.name, o.use, u.judged.Seen)
+			h.meterOutside(u.name, foreign, u.judged.Seen, o.wsl)
+		case partInUse:
+			s.outside.update(foreign, o.begun, &lease{}, false, s.busy)
+		default:
+			s.outside.update(sized, o.begun, u.judged, u.underway || u.judged.Dirty, s.busy)
+			h.meterOutside(u.name, o.use, u.judged.Seen, o.wsl)
+		}
+	}
+}
+
+// outsideOf returns the use without a lease that concerns a device. The caller holds mu.
+func (h *Health) outsideOf(device string) *outside {
+	card, parts := h.devices.Card(device)
+	if parts > 1 && len(h.devices.Parts(card)) > 0 {
+		return &h.of(card).partsOutside
+	}
+	return &h.of(card).outside
+}
+
+// outsideLabels returns a label for each GPU and part for which shown returns an outsider.
+func (h *Health) outsideLabels(key string, shown func(*outside) outsider) map[string]map[string]string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := map[string]map[string]string{}
+	for card := range h.gpus {
+		for _, device := range h.devices.Names(card) {
+			if who := shown(h.outsideOf(device)); who != (outsider{}) {
+				all[device] = map[string]string{key: who.String()}
+			}
+		}
+	}
+	return all
+}
+
 // findOutsider returns the use of a GPU with total bytes by processes, and by hidden bytes without a
 // process, if it is substantial.
 func findOutsider(processes []probe.Process, hidden, total uint64, busy bool) outsider {
@@ -140,15 +191,7 @@ func printable(name string) string {
 // without a lease. If a GPU does not respond, its label stays.
 func (h *Health) Outside(ctx context.Context) (map[string]map[string]string, error) {
 	h.readAll(ctx, h.names, false)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	all := map[string]map[string]string{}
-	for device, s := range h.gpus {
-		if s.outside.shown != (outsider{}) {
-			all[device] = map[string]string{model.UsedOutsideLabel: s.outside.shown.String()}
-		}
-	}
-	return all, nil
+	return h.outsideLabels(model.UsedOutsideLabel, func(o *outside) outsider { return o.shown }), nil
 }
 
 // Warnings returns a line for each GPU of devices that was used without a lease in its last read.
@@ -156,8 +199,8 @@ func (h *Health) Warnings(devices []string) (lines []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, device := range devices {
-		if s := h.of(device); s.responds && s.outside.now != (outsider{}) {
-			lines = append(lines, fmt.Sprintf("%s is also used outside rc, by %s; the job may be slow or run out of GPU memory", device, s.outside.now))
+		if who := h.outsideOf(device).now; h.of(device).responds && who != (outsider{}) {
+			lines = append(lines, fmt.Sprintf("%s is also used outside rc, by %s; the job may be slow or run out of GPU memory", device, who))
 		}
 	}
 	return lines

@@ -54,18 +54,18 @@ func (h *Health) Restore(boot string) {
 	}
 	for device, l := range stored.Leases {
 		if stored.Boot == boot { // a reboot leaves nothing on a GPU
-			h.of(device).lease = &l
+			h.on(device).lease = &l
 		}
 	}
 	for _, m := range stored.Meters {
 		h.meters[m.Job] = &m
 	}
 	for _, e := range stored.Errors {
-		s, xid := h.of(e.Device), gone
+		t, xid := h.on(e.Device), gone
 		if e.XID != gone.Number {
 			xid = probe.LookUp(e.XID, h.xids())
 		}
-		s.errors[e.Job] = append(s.errors[e.Job], jobError{xid: xid, detail: e.Detail, times: e.Times, beside: e.Beside})
+		t.errors[e.Job] = append(t.errors[e.Job], jobError{xid: xid, detail: e.Detail, times: e.Times, beside: e.Beside})
 	}
 }
 
@@ -120,13 +120,15 @@ func (h *Health) save() {
 // snapshot returns the content of the file. The caller holds mu.
 func (h *Health) snapshot() saved {
 	all := saved{Boot: h.boot, Leases: map[string]lease{}}
-	for device, s := range h.gpus {
-		if s.lease != nil {
-			all.Leases[device] = *s.lease
-		}
-		for job, list := range s.errors {
-			for _, e := range list {
-				all.Errors = append(all.Errors, savedError{Job: job, Device: device, XID: e.xid.Number, Detail: e.detail, Times: e.times, Beside: e.beside})
+	for _, s := range h.gpus {
+		for _, t := range s.tenancies {
+			if t.lease != nil {
+				all.Leases[t.name] = *t.lease
+			}
+			for job, list := range t.errors {
+				for _, e := range list {
+					all.Errors = append(all.Errors, savedError{Job: job, Device: t.name, XID: e.xid.Number, Detail: e.detail, Times: e.times, Beside: e.beside})
+				}
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,17 +20,24 @@ const SimulatedEvery = time.Second
 
 // ReadSimulated reads the use of each simulated device from the file with its name in dir: the utilisation
 // in percent, optionally followed by the used and the total memory in MiB, or the word "demo". Without the
-// file, the use of the device is not measured, like that of a device that is no GPU.
+// file, the use of the device is not measured, like that of a device that is no GPU. The parts of a
+// device that run a command get equal shares of its used memory.
 func (h *Health) ReadSimulated(dir string) error {
 	for i, device := range h.simulated {
 		var r reading
+		var busy []string
+		for _, t := range h.tenantsOf(device) {
+			if h.HasCommand != nil && h.HasCommand(t.name) {
+				busy = append(busy, t.name)
+			}
+		}
 		text, err := os.ReadFile(filepath.Join(dir, device))
 		switch words := strings.Fields(string(text)); {
 		case errors.Is(err, fs.ErrNotExist):
 			err = nil
 		case err != nil:
 		case len(words) == 1 && words[0] == "demo":
-			r = demoReading(time.Now().Unix()+7*int64(i), h.HasCommand != nil && h.HasCommand(device))
+			r = demoReading(time.Now().Unix()+7*int64(i), len(busy) > 0)
 		default:
 			r, err = parseReading(words)
 		}
@@ -40,6 +48,12 @@ func (h *Health) ReadSimulated(dir string) error {
 		h.mu.Lock()
 		s := h.of(device)
 		s.memory, s.memoryRead = r.memory, s.read
+		for _, t := range s.tenancies {
+			t.bytes = 0
+			if slices.Contains(busy, t.name) {
+				t.bytes = r.used / uint64(t.parts)
+			}
+		}
 		h.mu.Unlock()
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 // memory on the host. It does nothing unless one of devices is such a GPU.
 func (h *Health) chargeUnified(devices []string) {
 	h.mu.Lock()
-	unified := slices.ContainsFunc(devices, func(device string) bool { return h.gpus[device] != nil && h.gpus[device].unified })
+	unified := slices.ContainsFunc(devices, func(device string) bool { return h.of(device).unified })
 	h.mu.Unlock()
 	if !unified || h.Trees == nil {
 		return
@@ -22,8 +22,10 @@ func (h *Health) chargeUnified(devices []string) {
 	for _, tree := range trees {
 		var bytes uint64
 		for _, s := range h.gpus {
-			if s.unified {
-				bytes += s.byJob[tree.Job.Job]
+			for _, t := range s.tenancies {
+				if s.unified {
+					bytes += t.byJob[tree.Job.Job]
+				}
 			}
 		}
 		_ = proc.ChargeGPUMemory(tree.Cgroup, bytes) // a job without a cgroup has no share

@@ -55,7 +55,7 @@ func (h *Health) Verify(ctx context.Context, devices []string) map[string]string
 	if len(problems) > 0 {
 		h.mu.Lock()
 		for device := range problems {
-			if l := h.of(device).lease; l != nil {
+			if l := h.on(device).lease; l != nil {
 				l.Dirty, h.unsaved = true, true
 			}
 		}
@@ -77,6 +77,9 @@ func (h *Health) verify(ctx context.Context, device string) (left string) {
 	left = within(cmp.Or(h.CleanWithin, cleanWithin))
 	if left != "" && ctx.Err() == nil && h.disownUnseen(device) {
 		return within(beforeTimeout)
+	}
+	if left == "" && h.devices.IsPart(device) {
+		h.awaitUnexplained(ctx, device)
 	}
 	return left
 }
@@ -113,9 +116,11 @@ func (h *Health) untilClean(ctx context.Context, device string) (left string) {
 func (h *Health) Passed() (passed []model.PassedCheck) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, device := range h.names {
-		if s := h.gpus[device]; s != nil && s.responds && s.lease == nil {
-			passed = append(passed, model.PassedCheck{Device: device, Check: model.CheckLeftovers})
+	for _, card := range h.names {
+		for _, device := range h.devices.Names(card) {
+			if s := h.of(card); s.responds && s.isClean(h.on(device)) {
+				passed = append(passed, model.PassedCheck{Device: device, Check: model.CheckLeftovers})
+			}
 		}
 	}
 	return passed

@@ -88,6 +88,8 @@ func TestReferenceOfXIDs(t *testing.T) {
 		"| `job` | rc reports the XID as an application error in the job's reason. The GPU stays in service. |\n"+
 		"| `ignore` | rc takes no action. |\n\n"+
 		"Unlisted XIDs are treated as application errors. To reclassify an XID, set `xid` in [agent.yaml](agent-yaml.md).\n\n"+
+		"On a GPU with [parts](resources.md#gpu-parts), a `device` XID takes every part out of service. The driver does not say\n"+
+		"which job caused a `job` XID, so rc reports it only for the GPU's jobs that fail, as possibly caused by another job.\n\n"+
 		"## XIDs by class: device fault, job error or ignored\n\n"+
 		"In these descriptions, a *channel* is a process's GPU command queue, and *retired* hardware is no longer used. See\n"+
 		"[NVIDIA's XID catalog](https://docs.nvidia.com/deploy/xid-errors/) for details.\n\n"+xidTable(), *update)
