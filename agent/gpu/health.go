@@ -115,6 +115,7 @@ type tenancy struct {
 	errors map[Job][]jobError // of each job of the lease
 	killed map[uint64]bool    // the jobs of the lease that were passed to Health.Kill
 	// From the last read of the GPU's use.
+	begun time.Time         // the start of the latest read so far
 	byJob map[uint64]uint64 // bytes of the processes of each job of the lease
 	bytes uint64            // their sum
 	loose uint64            // bytes that may be those of the lease, but of no known job

@@ -215,6 +215,11 @@ func (h *Health) updateLease(t tenants, o observation, begins bool) (leaseUpdate
 	active := len(t.holders) > 0 && t.holders[0].Lease == l.Number
 	u := leaseUpdate{tenancy: t.tenancy, judged: l, underway: active && !begins}
 	seen := make(map[int]owner, len(use.Processes))
+	if o.begun.Before(t.begun) {
+		maps.Copy(seen, l.Seen) // a slow read must not forget the processes that a later one has found
+	} else {
+		t.begun = o.begun
+	}
 	for _, p := range use.Processes {
 		seen[p.PID] = l.ownerOf(p, o.sightings[p.PID], u.underway && alone)
 		matters := alone || seen[p.PID].Leased // a neighbor's processes are stored with its own lease

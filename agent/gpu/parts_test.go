@@ -218,6 +218,21 @@ func TestALeakTakesOnlyItsOwnPartOut(t *testing.T) {
 			t.Errorf("without the process: passed %v", b.Passed())
 		}
 	})
+	onParts(t, "a process that a slow read has missed", func(t *testing.T, b *dividedBench) {
+		leaked, exit := b.run(partA, firstJob, 1000)
+		slow := observation{begun: time.Now().Add(-time.Second)}
+		b.setUse(0, leaked)
+		b.labeled()
+		exit()
+		for _, each := range b.tenantsOf(partA) {
+			b.mu.Lock()
+			b.updateLease(each, slow, false)
+			b.mu.Unlock()
+		}
+		if left := b.release(partA); left == "" {
+			t.Error("the leak was not found")
+		}
+	})
 	for name, leak := range map[string]func(*dividedBench){
 		"memory without a process":      func(b *dividedBench) { b.setUse(4000) },
 		"a process that was never seen": func(b *dividedBench) { b.setUse(0, probe.Process{PID: deadPID, UsedBytes: 4000 * oneMiB}) },
