@@ -1,27 +1,35 @@
 package fsm
 
 import (
+	"slices"
+
 	"rcd/fsm/command"
 	"rcd/model"
 )
 
 // deviceClear returns a device from quarantine, or ends that it is suspect, because an operator has
 // checked it. A device with a live lease stays in quarantine, and that of a silent host becomes
-// unknown.
+// unknown. The ID of a divided GPU clears all its parts, or none.
 func (t *txn) deviceClear(b *command.DeviceClear) outcome {
-	d := t.devices.get(b.Device)
+	devices := t.DevicesOfGPU(b.Device)
+	affected := slices.DeleteFunc(slices.Clone(devices), func(d *model.Device) bool { return d.State != model.DeviceUnhealthy && d.Suspect == "" })
+	inUse := slices.IndexFunc(affected, func(d *model.Device) bool { return d.State == model.DeviceUnhealthy && d.Lease != 0 })
 	switch {
-	case d == nil:
+	case len(devices) == 0:
 		return reject(command.DeviceNotCleared, "no such device %q; see: rc devices", short(b.Device))
-	case d.State != model.DeviceUnhealthy && d.Suspect == "":
-		return reject(command.DeviceNotCleared, "%s is %s, not out of service; there is nothing to clear", d.ID, d.State)
-	case d.State == model.DeviceUnhealthy && d.Lease != 0:
-		return reject(command.DeviceNotCleared, "%s", t.inUseMessage(d))
+	case len(affected) == 0 && devices[0].ID != b.Device:
+		return reject(command.DeviceNotCleared, "no part of %s is out of service; there is nothing to clear", b.Device)
+	case len(affected) == 0:
+		return reject(command.DeviceNotCleared, "%s is %s, not out of service; there is nothing to clear", b.Device, devices[0].State)
+	case inUse >= 0:
+		return reject(command.DeviceNotCleared, "%s", t.inUseMessage(affected[inUse]))
 	}
-	row := *d
-	clearSuspect(&row)
-	t.release(&row)
-	return outcome{device: d.ID}
+	for _, d := range affected {
+		row := *d
+		clearSuspect(&row)
+		t.release(&row)
+	}
+	return outcome{device: affected[0].ID}
 }
 
 // maxPruneRows limits the work of one prune.

@@ -26,11 +26,13 @@ type deferred struct {
 	changedClaims  []uint64           // jobs for settleClaims
 	waitingClaims  []uint64           // jobs for signalVictims
 	changedCards   []string           // hosts for settleDisplays
+	changedParts   []string           // hosts for settleParts
 	leaving        []string           // parties for settleTurns
 }
 
 // settleCommand runs a command's follow-up work, so that the next command sees its full effect.
 func (t *txn) settleCommand() {
+	t.settleParts()
 	t.settleDisplays()
 	t.retryAll() // from here on, a job that has ended stays ended
 	t.settleEnds()

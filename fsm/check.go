@@ -34,6 +34,7 @@ func (m *Machine) Check() error {
 	}
 	for _, d := range v.devices.scan {
 		c.device(d)
+		c.parts(d)
 	}
 	for _, q := range v.requests.scan {
 		if q.UptimeMS > v.UptimeMS() {
@@ -41,7 +42,7 @@ func (m *Machine) Check() error {
 		}
 	}
 	for id, s := range v.sheets.scan {
-		if s.Body == "" || v.agents.get(s.Host) == nil || (s.Name != "" && v.devices.get(id) == nil) {
+		if s.Body == "" || v.agents.get(s.Host) == nil || (s.Name != "" && !v.hasDeviceOrParts(s.Host, s.Name)) {
 			c.found("sheet %s is empty, or belongs to no host or device", id)
 		}
 	}
@@ -83,6 +84,9 @@ func (m *Machine) CheckEntry() error {
 	defer m.mu.Unlock()
 	c := &checker{v: m.work}
 	c.written()
+	for d := range m.work.devices.written {
+		c.parts(d)
+	}
 	m.sched.Recheck()
 	c.placements(m.sched)
 	return errors.Join(c.findings...)

@@ -12,9 +12,10 @@ import (
 // backward from the current count and those changes.
 
 // capacityOf returns 1 if a device counts toward capacity, and otherwise 0. Quarantined devices
-// count, as do leased devices that their host no longer declares.
+// count, as do leased devices that their host no longer declares. A part counts as one device, as in
+// usage, but not while the device that it replaces still counts.
 func capacityOf(d *model.Device) int64 {
-	if d == nil || d.IsSlot() {
+	if d == nil || d.IsSlot() || d.BlockedBy != "" {
 		return 0
 	}
 	if d.Absent && d.Lease == 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
@@ -151,8 +152,11 @@ func (t *txn) checkDevices(s *model.JobSpec) outcome {
 	if s.Pinned != "" {
 		return t.checkPinned(s)
 	}
+	if t.meta.Feature >= command.LevelParts && !s.MayShareGPU() && strings.Contains(s.Selector, model.PartLabel) {
+		return reject(command.BadSelector, "a selector cannot ask for parts of GPUs; use --vram, with one device")
+	}
 	if a := t.checkSelector(s.Selector, s.MaxRuntimeS); a.Code != command.OK {
-		return t.blameDisplay(s, t.blameRequirements(s, a))
+		return t.blameDisplay(s, t.blameVRAM(s, t.blameRequirements(s, a)))
 	}
 	if a := t.checkSet(s); a.Code != command.OK {
 		return t.blameDisplay(s, t.blameRequirements(s, a))
@@ -180,6 +184,8 @@ func (t *txn) checkPinned(s *model.JobSpec) outcome {
 	for i, id := range ids {
 		d := t.devices.get(id)
 		switch {
+		case (d == nil || d.Absent) && t.dividedText(id) != "":
+			return reject(command.UnknownDevice, "%s", t.dividedText(id))
 		case d == nil:
 			return reject(command.UnknownDevice, "no such device %q; see: rc devices", short(id))
 		case d.Absent:
@@ -189,6 +195,9 @@ func (t *txn) checkPinned(s *model.JobSpec) outcome {
 		case !scheduler.Tolerates(d.MaxRuntimeS, s.MaxRuntimeS):
 			return reject(command.RuntimeAboveLimit, "%s is more than %s allows (%s); request less or use another device", model.Seconds(s.MaxRuntimeS), d.ID, model.Seconds(d.MaxRuntimeS))
 		}
+	}
+	if a := t.checkVRAM(ids, s); a.Code != command.OK {
+		return a
 	}
 	if a := t.checkHostSize(ids[0], s); a.Code != command.OK {
 		return a
@@ -235,10 +244,15 @@ func (t *txn) checkSelector(text string, runtimeS int64) outcome {
 		return reject(command.BadSelector, "%s.", err)
 	}
 	matched, tolerated := t.sched.Serves(text, parsed, runtimeS)
+	onlyVRAM := strings.HasPrefix(text, "!"+model.SlotLabel) // the submitter gave no selector
 	switch {
+	case !matched && onlyVRAM:
+		return reject(command.NoMatchingDevice, "no registered GPU meets the requirements of the job; see: rc devices")
+	case !tolerated && onlyVRAM:
+		return reject(command.RuntimeAboveLimit, "%s is more than any device with enough GPU memory allows; request less", model.Seconds(runtimeS))
 	case !matched:
 		return reject(command.NoMatchingDevice, "no registered device matches %q; see: rc devices", short(model.WithoutProtocol(text)))
-	case !tolerated && model.WithoutProtocol(text) == "": // only a job without a GPU needs no selector
+	case !tolerated && model.WithoutProtocol(text) == "": // a job without a GPU needs no selector either
 		return reject(command.RuntimeAboveLimit, "%s is more than any slot allows (cpu_slot_max_runtime); request less", model.Seconds(runtimeS))
 	case !tolerated:
 		return reject(command.RuntimeAboveLimit, "%s is more than any device that matches %q allows; request less", model.Seconds(runtimeS), short(model.WithoutProtocol(text)))

@@ -96,8 +96,14 @@ func (t *txn) placedByLost(ref model.JobRef) bool {
 // overtaken reports whether a host runs a later job on a device of a lease, which a lost lease table has
 // placed there.
 func (t *txn) overtaken(b *command.AgentRegister, l *model.Lease) bool {
+	collides := func(id string) bool {
+		isPart := declaresPart(b, strings.TrimPrefix(id, model.DeviceID(b.Host, "")))
+		return slices.ContainsFunc(l.Devices, func(leased string) bool {
+			return leased == id || (isPart || t.mustDevice(leased).IsPart()) && namesOverlap(leased, id)
+		})
+	}
 	return slices.ContainsFunc(b.Jobs, func(ref model.JobRef) bool {
-		return ref.Lease > l.Number && t.placedByLost(ref) && slices.ContainsFunc(begunDevices(b, ref.Lease), func(id string) bool { return slices.Contains(l.Devices, id) })
+		return ref.Lease > l.Number && t.placedByLost(ref) && slices.ContainsFunc(begunDevices(b, ref.Lease), collides)
 	})
 }
 
@@ -131,11 +137,29 @@ func (t *txn) adopt(b *command.AgentRegister) {
 			if l.Host == b.Host {
 				t.adoptInside(l, refs[:n])
 			}
-		} else if len(devices) > 0 && !slices.ContainsFunc(devices, func(id string) bool { return t.mustDevice(id).Lease != 0 }) {
-			t.adoptLease(b.Host, refs[:n], devices)
+		} else if len(devices) > 0 {
+			t.addDividedGPUs(b, refs[0].Lease)
+			if !slices.ContainsFunc(devices, t.isOccupied) {
+				t.adoptLease(b.Host, refs[:n], devices)
+			}
 		}
 		refs = refs[n:]
 	}
+}
+
+// addDividedGPUs adds undeclared rows for the GPUs that started a lease before they were divided.
+func (t *txn) addDividedGPUs(b *command.AgentRegister, lease uint64) {
+	for i := range b.Devices {
+		if d := &b.Devices[i]; d.Begun == lease && t.deviceOf(b.Host, d.Name) == nil {
+			t.markAbsent(t.mustDevice(t.declareDevice(b, d, leftovers{})))
+		}
+	}
+}
+
+// isOccupied reports whether a device, or one that overlaps it, has a lease.
+func (t *txn) isOccupied(id string) bool {
+	d := t.mustDevice(id)
+	return d.Lease != 0 || t.blockerOf(d) != ""
 }
 
 // lastAttempts keeps the highest lease of each job. It changes refs.

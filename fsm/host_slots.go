@@ -101,22 +101,8 @@ func (t *txn) checkSlots(b *command.AgentRegister) outcome {
 	return outcome{}
 }
 
-// slotsAsDevices returns a validated registration with its slots merged into Devices. It does not
-// modify b.
-func slotsAsDevices(b *command.AgentRegister) *command.AgentRegister {
-	if len(b.Slots) == 0 {
-		return b
-	}
-	all := *b
-	all.Devices, all.Slots = slices.Concat(b.Devices, b.Slots), nil
-	return &all
-}
-
 // addSlots adds the slots of an agent that registered before the feature level supported slots.
 func (t *txn) addSlots(b *command.AgentRegister) outcome {
-	if a := t.reporter(b.Host, b.Instance); a.Code != command.OK {
-		return a
-	}
 	if a := t.checkSlots(b); a.Code != command.OK || !t.LacksSlots(b.Host, b.Instance) {
 		return a
 	}

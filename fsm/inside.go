@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -116,6 +117,7 @@ func (t *txn) placeInside(row model.Job) {
 	l.Devices = devicesInside(&row.JobSpec, hold)
 	row.Pinned = strings.Join(l.Devices, ",")
 	inheritImage(&row, hold)
+	row.VRAMBytes = cmp.Or(row.VRAMBytes, hold.VRAMBytes) // so that it gets RC_GPU_FRACTION on a whole GPU
 	setCeiling(t.View, &row, l.Devices)
 	t.assign(row, &l)
 }

@@ -134,7 +134,7 @@ func (t *txn) putKeptHold(failed, hold model.Job) uint64 {
 func (t *txn) holdAfter(j *model.Job, endByMS int64) model.Job {
 	hold := t.newJob(&model.JobSpec{
 		Kind: model.KindHold, Pinned: strings.Join(j.Devices, ","), Submitter: j.Submitter, Name: j.Name, Note: "kept after " + j.ID(),
-		MaxRuntimeS: min(j.KeepS, t.settings.MaxKeep()/secondMS), NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs,
+		MaxRuntimeS: min(j.KeepS, t.settings.MaxKeep()/secondMS), NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs, VRAMBytes: j.VRAMBytes,
 		Env: j.Env, Secrets: j.Secrets, Cwd: j.Cwd, ClientCwd: j.ClientCwd, ClientVenv: j.ClientVenv, Files: j.Directory != "",
 		Image: j.Image, Mounts: j.Mounts, NoEntrypoint: j.Image != "", Mirror: j.Mirror,
 		Volumes: j.Volumes, VolumeSubdir: j.VolumeSubdir,

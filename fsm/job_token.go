@@ -150,6 +150,7 @@ func runBeside(s *model.JobSpec, j *model.Job) outcome {
 	}
 	s.Hold, s.Of, s.Pinned = j.Hold, j.Of, cmp.Or(s.Pinned, j.Device())
 	s.MemoryBytes, s.CPUs = lowerLimit(s.MemoryBytes, j.MemoryBytes), lowerLimit(s.CPUs, j.CPUs)
+	s.VRAMBytes = cmp.Or(s.VRAMBytes, j.VRAMBytes)
 	s.Image, s.Mounts, s.NoEntrypoint = j.Image, j.Mounts, j.Image != ""
 	switch {
 	case s.Cwd != "":

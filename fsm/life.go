@@ -154,7 +154,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		if d.Lease == 0 && d.ClaimedBy == 0 {
 			d.HandOverAtMS = handOverAtMS
 		}
-		t.addFaults(d, faultsOf(d, b, &row)...)
+		t.addSharedFaults(d, faultsOf(d, b, &row)...)
 		if t.mayHaveLeftProcesses(j, b) {
 			quarantine(model.ReasonRegistration, "job "+j.ID()+": "+e.reason)(t, d)
 		}
@@ -207,6 +207,9 @@ func (t *txn) updateSuspect(d *model.Device, j *model.Job, ranMS int64) {
 		return
 	}
 	if j.SetupFailed || cannotRunAfterSetup(j) { // its program has never used the device
+		return
+	}
+	if j.End == model.EndOutOfMemory && d.IsPart() { // it asked for too little
 		return
 	}
 	if j.Takeover != nil { // its owner corrects a program whose first failure has counted
@@ -339,9 +342,9 @@ func (t *txn) addLateResult(j *model.Job, b *command.JobFinish) outcome {
 	}
 	t.resumeUpload(t.mustJob(j.Number))
 	for _, d := range t.DevicesOn(b.Host) { // another job may have them by now; the quarantine lasts beyond it
-		if faults := faultsOf(d, b, j); len(faults) > 0 {
-			row := *d
-			t.addFaults(&row, faults...)
+		if faults := append(faultsOf(d, b, j), t.faultsOfSuperseded(d, b, j)...); len(faults) > 0 {
+			row := *t.mustDevice(d.ID)
+			t.addSharedFaults(&row, faults...)
 			t.putDevice(row)
 		}
 	}

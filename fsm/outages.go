@@ -48,6 +48,8 @@ func outageReason(d *model.Device) string {
 		return "its host does not declare it"
 	case d.Drain != nil:
 		return cmp.Or(d.Drain.Reason, "the host is drained")
+	case d.BlockedBy != "" && d.State == model.DeviceReady:
+		return "an earlier job still used its GPU"
 	}
 	return "no contact with its host"
 }

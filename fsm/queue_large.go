@@ -36,7 +36,7 @@ func (v *View) isLarge(j *model.Job, uptimeMS int64, replaces uint64) bool {
 func (v *View) fitsTwice(j *model.Job) bool {
 	if pinned := j.PinnedDevices(); pinned != nil {
 		host, _ := model.SplitDeviceID(pinned[0])
-		return len(slices.DeleteFunc(v.DevicesOn(host), (*model.Device).IsSlot)) >= 2*len(pinned)
+		return len(slices.DeleteFunc(withoutSlots(v.DevicesOn(host)), (*model.Device).IsPart)) >= 2*len(pinned)
 	}
 	parsed, err := v.parseSelector(j.Selector)
 	if err != nil {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 
 	"rcd/fsm/command"
@@ -103,6 +104,13 @@ const anyGPU = "vram"
 // requestedOfHost describes the devices that a job needs on each host, without a selector that the user has not written.
 func requestedOfHost(s *model.JobSpec) string {
 	selector := model.WithoutProtocol(s.Selector)
+	if s.VRAMBytes != 0 {
+		devices := "whole GPU"
+		if selector != anyGPU && selector != "" {
+			devices = "matching " + devices
+		}
+		return textfmt.Count(s.PerHost(), devices) + " of at least " + model.FormatMemory(s.VRAMBytes)
+	}
 	if selector == anyGPU {
 		return textfmt.Count(s.PerHost(), "GPU")
 	}
@@ -125,7 +133,7 @@ func (t *txn) checkSet(s *model.JobSpec) outcome {
 	case enough >= hosts:
 	case withSlices >= hosts:
 		return reject(command.NoMatchingDevice, "too few whole GPUs match %q (the most on one host is %d), and programs cannot connect MIG slices; request fewer, or select slices with mig=on",
-			short(model.WithoutProtocol(s.Selector)), most)
+			short(cmp.Or(model.WithoutProtocol(s.Selector), anyGPU)), most)
 	case enough > 0:
 		return reject(command.NoMatchingDevice, "the job needs %s with %s, and the cluster has %d; request fewer hosts or devices",
 			textfmt.Count(hosts, "host"), requestedOfHost(s), enough)

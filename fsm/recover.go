@@ -99,12 +99,15 @@ func (v *View) awaitsProof(d *model.Device) bool {
 type leftovers struct {
 	all     bool // one of the jobs may be on any device of the host
 	devices []string
+	parts   bool // the GPUs may have been divided differently since
 }
 
-func (l leftovers) has(device string) bool { return l.all || slices.Contains(l.devices, device) }
+func (l leftovers) has(device string) bool {
+	return l.all || slices.ContainsFunc(l.devices, func(id string) bool { return id == device || l.parts && namesOverlap(id, device) })
+}
 
 func (t *txn) leftoversOn(host string, jobs []model.JobRef) leftovers {
-	var left leftovers
+	left := leftovers{parts: t.meta.Feature >= command.LevelParts}
 	for _, ref := range jobs {
 		if l := t.leases.get(ref.Lease); l != nil && l.Host == host && slices.Contains(l.Jobs, ref.Job) {
 			continue

@@ -13,13 +13,13 @@ import (
 // agentRegister processes the first report of an agent process: its host, devices and jobs, and its
 // proof about other processes. A repeated registration of the same instance only updates the rows.
 func (t *txn) agentRegister(b *command.AgentRegister) outcome {
-	if b.OnlySlots {
-		return t.addSlots(b)
+	if b.OnlySlots || b.OnlyParts {
+		return t.addMissing(b)
 	}
 	if a := t.checkRegistration(b); a.Code != command.OK {
 		return a
 	}
-	b = slotsAsDevices(b)
+	b = withAllDevices(b)
 	old := t.agents.get(b.Host)
 	fresh := old == nil || old.Instance != b.Instance
 	row := model.Agent{Host: b.Host, RegisteredAtMS: t.NowMS(), RegisteredUptime: t.UptimeMS()}
@@ -104,18 +104,47 @@ func (t *txn) checkRegistration(b *command.AgentRegister) outcome {
 	if len(slices.Compact(names)) != len(b.Devices) {
 		return reject(command.BadRequest, "two devices of %q have the same name; rename one", b.Host)
 	}
+	declared := func(name string) bool {
+		_, found := slices.BinarySearch(names, name)
+		return found
+	}
+	if a := t.checkParts(b, declared); a.Code != command.OK {
+		return a
+	}
 	rows := int64(len(names))
-	present := withoutSlots(t.DevicesOn(b.Host))
-	for _, d := range present {
-		if _, declared := slices.BinarySearch(names, d.Name); !declared && !isReplaced(b, d) {
+	present := map[string]bool{} // never iterated; a divided GPU counts once
+	for _, d := range withoutSlots(t.DevicesOn(b.Host)) {
+		name := gpuName(d)
+		if !present[name] && !declared(name) && !isReplaced(b, d) {
 			rows++ // the device exists already
 		}
+		present[name] = true
 	}
 	// If the limit was lowered, a host keeps the devices that it has.
 	if rows > t.settings.MaxDevicesInHost && rows > int64(len(present)) {
 		return reject(command.LimitExceeded, "a host can have at most %d devices, including those it no longer declares; declare fewer, or retire old ones", t.settings.MaxDevicesInHost)
 	}
 	return t.checkSlots(b)
+}
+
+// gpuName returns the name of the GPU of a part, and the own name of any other device.
+func gpuName(d *model.Device) string {
+	if !d.IsPart() {
+		return d.Name
+	}
+	name, _ := model.GPUOf(d.Name)
+	return name
+}
+
+// withAllDevices returns a validated registration with its slots and parts added to Devices. The
+// divided GPUs stay there, because they may have started a lease. It does not modify b.
+func withAllDevices(b *command.AgentRegister) *command.AgentRegister {
+	if len(b.Slots)+len(b.Parts) == 0 {
+		return b
+	}
+	all := *b
+	all.Devices, all.Slots = slices.Concat(b.Devices, b.Parts, b.Slots), nil
+	return &all
 }
 
 func (t *txn) checkDevice(host string, d *model.DeviceSpec) outcome {
@@ -204,18 +233,24 @@ func (t *txn) declareDevices(b *command.AgentRegister) {
 	declared := make([]string, 0, len(b.Devices))
 	left := t.leftoversOn(b.Host, b.Jobs)
 	for i := range b.Devices {
-		declared = append(declared, t.declareDevice(b, &b.Devices[i], left))
+		if !divides(b, b.Devices[i].Name) {
+			declared = append(declared, t.declareDevice(b, &b.Devices[i], left))
+		}
 	}
 	slices.Sort(declared)
 	for _, d := range t.DevicesOn(b.Host) {
-		if _, ok := slices.BinarySearch(declared, d.ID); ok {
-			continue
+		if _, ok := slices.BinarySearch(declared, d.ID); !ok {
+			t.markAbsent(d)
 		}
-		row := *d
-		row.Absent = true
-		updateState(t, &row)
-		t.putDevice(row)
 	}
+}
+
+// markAbsent records that the host of a device no longer declares it.
+func (t *txn) markAbsent(d *model.Device) {
+	row := *d
+	row.Absent = true
+	updateState(t, &row)
+	t.putDevice(row)
 }
 
 // declareDevice adds or updates a device, and returns its ID.
@@ -223,7 +258,8 @@ func (t *txn) declareDevice(b *command.AgentRegister, spec *model.DeviceSpec, le
 	id := model.DeviceID(b.Host, spec.Name)
 	unused := model.IsSlot(spec.Name) && spec.Begun == 0
 	row := model.Device{ID: id, Host: b.Host, Name: spec.Name}
-	if old := t.devices.get(id); old != nil {
+	old := t.devices.get(id)
+	if old != nil {
 		row = *old
 	} else if left.has(id) && !unused {
 		quarantine(model.ReasonRegistration, "its host reported a job that has no lease")(t, &row)
@@ -231,9 +267,12 @@ func (t *txn) declareDevice(b *command.AgentRegister, spec *model.DeviceSpec, le
 	row.Absent = false
 	row.Drain = t.agents.get(b.Host).Drain
 	row.MaxRuntimeS = spec.MaxRuntimeS
-	row.Declared = t.labels(withSlotLabel(spec.Name, withProtocol(spec.Declared, b.Protocol)))
+	declared := withSlotLabel(spec.Name, withProtocol(spec.Declared, b.Protocol))
+	row.Declared = t.labels(t.withPartLabel(declared, declaresPart(b, spec.Name)))
 	if !spec.KeepDetected {
-		row.Detected = t.labels(spec.Detected)
+		row.Detected = t.labels(t.withPartLabel(spec.Detected, false))
+	} else if old == nil {
+		row.Detected = t.inheritedLabels(&row)
 	}
 	updateState(t, &row)
 	t.putDevice(row)
@@ -254,7 +293,7 @@ func (t *txn) addReportedFaults(b *command.AgentRegister) {
 
 // isReplaced reports whether a registration retires a device, unless it declares it.
 func isReplaced(b *command.AgentRegister, d *model.Device) bool {
-	return d.Lease == 0 && slices.Contains(b.Replaced, d.Name)
+	return d.Lease == 0 && slices.Contains(b.Replaced, gpuName(d))
 }
 
 // retireReplaced removes the devices whose hardware has become other devices, such as a GPU that was split.
@@ -272,9 +311,9 @@ func (t *txn) retireReplaced(b *command.AgentRegister) {
 // whose names differ only after "-mig". Splitting a GPU does not repair it (law 7).
 func (t *txn) passOnFaults(old *model.Device) {
 	faults := slices.DeleteFunc(slices.Clone(old.Faults), func(f model.Fault) bool { return f.Check != model.CheckNone })
-	gpu, _, _ := strings.Cut(old.Name, "-mig")
+	gpu, _, _ := strings.Cut(gpuName(old), "-mig")
 	for _, d := range t.DevicesOn(old.Host) {
-		if other, _, _ := strings.Cut(d.Name, "-mig"); other == gpu && len(faults) > 0 {
+		if other, _, _ := strings.Cut(gpuName(d), "-mig"); other == gpu && len(faults) > 0 {
 			row := *d
 			t.addFaults(&row, faults...)
 			t.putDevice(row)

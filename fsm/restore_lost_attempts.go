@@ -164,7 +164,7 @@ func (t *txn) finishReturned(j *model.Job, b *command.JobFinish) outcome {
 	j = t.putJob(row)
 	release := func(t *txn, d *model.Device) {
 		updateState(t, d)
-		t.addFaults(d, faultsOf(d, b, j)...)
+		t.addSharedFaults(d, faultsOf(d, b, j)...)
 	}
 	if t.awaitsHosts() {
 		t.awaitLaterAttempt(j, release)

@@ -1,17 +1,21 @@
 package fsm
 
 import (
+	"slices"
+
 	"rcd/fsm/command"
 	"rcd/model"
 )
 
 // deviceFault puts a device in quarantine. A job on the device continues, and the device stays in
-// quarantine after it.
+// quarantine after it. The ID of a divided GPU stands for all its parts.
 func (t *txn) deviceFault(b *command.DeviceFault) outcome {
-	d := t.devices.get(b.Device)
-	if d == nil {
+	fault := model.Fault{Detail: b.Detail, VerifyFailed: b.VerifyFailed, Check: b.Check, Cause: b.Cause}
+	devices := t.deviceOrParts(b.Device)
+	if len(devices) == 0 || devices[0].ID != b.Device && !concernsGPU(fault) {
 		return reject(command.DeviceNotFound, "no such device %q; see: rc devices", short(b.Device))
 	}
+	d := devices[0]
 	if b.Instance != "" {
 		if a := t.reporter(d.Host, b.Instance); a.Code != command.OK {
 			return a
@@ -23,10 +27,20 @@ func (t *txn) deviceFault(b *command.DeviceFault) outcome {
 	if b.Instance != "" {
 		t.recordContact(d.Host)
 	}
-	row := *t.mustDevice(d.ID)
-	t.addFaults(&row, model.Fault{Detail: b.Detail, VerifyFailed: b.VerifyFailed, Check: b.Check, Cause: b.Cause})
-	t.putDevice(row)
+	for _, each := range devices {
+		row := *t.mustDevice(each.ID)
+		t.addSharedFaults(&row, fault)
+		t.putDevice(row)
+	}
 	return outcome{device: d.ID}
+}
+
+// deviceOrParts returns the device with an ID or, if there is none, the parts of the GPU with it.
+func (v *View) deviceOrParts(id string) []*model.Device {
+	if d := v.devices.get(id); d != nil {
+		return []*model.Device{d}
+	}
+	return v.DevicesOfGPU(id)
 }
 
 // deviceRetire removes a device, or a silent host with all its devices. It ends queued jobs that
@@ -40,17 +54,20 @@ func (t *txn) deviceRetire(b *command.DeviceRetire) outcome {
 	case b.Host != "":
 		return t.retireHost(b.Host)
 	}
-	d := t.devices.get(b.Device)
-	if d == nil {
+	devices := t.deviceOrParts(b.Device)
+	if len(devices) == 0 {
 		return reject(command.DeviceNotFound, "no such device %q; see: rc devices", short(b.Device))
 	}
+	d := devices[0]
 	if d.IsSlot() {
 		return reject(command.BadRequest, "%s is a slot; lower cpu_slots in agent.yaml of its host, or retire the host", d.ID)
 	}
-	if d.Lease != 0 {
-		return reject(command.DeviceBusy, "%s", t.inUseMessage(d))
+	if i := slices.IndexFunc(devices, func(each *model.Device) bool { return each.Lease != 0 }); i >= 0 {
+		return reject(command.DeviceBusy, "%s", t.inUseMessage(devices[i]))
 	}
-	t.retire(d)
+	for _, each := range devices {
+		t.retire(each)
+	}
 	// Remove a silent host with its last device, so that another machine can use the name.
 	if a := t.agents.get(d.Host); a != nil && a.Silent && t.onlyIdleSlots(d.Host) {
 		for _, slot := range t.DevicesOn(d.Host) {
@@ -106,16 +123,24 @@ func (t *txn) inUseMessage(d *model.Device) string {
 }
 
 // retire deletes a device without a lease.
-func (t *txn) retire(d *model.Device) {
+func (t *txn) retire(d *model.Device) { t.retireBecause(d, "its device "+d.ID+" was retired") }
+
+// retireBecause is retire with the end reason for the jobs that are pinned to the device.
+func (t *txn) retireBecause(d *model.Device, reason string) {
 	t.countCapacity(t.devices.remove(d.ID), nil)
-	t.sheets.remove(d.ID)
+	gpu, _ := d.GPU()
+	for _, id := range slices.Compact([]string{d.ID, gpu}) {
+		if len(t.DevicesOfGPU(id)) == 0 {
+			t.sheets.remove(id)
+		}
+	}
 	t.sched.RemoveDevice(d.ID)
 	t.noteCard(d, nil)
 	t.refusals.fewer = true
 	t.changedClaims = append(t.changedClaims, d.ClaimedBy, d.AwaitedBy)
 	t.emit(command.Event{Kind: command.EventDeviceRetired, Device: d.ID, Host: d.Host})
 	for _, j := range t.pinnedTo(d.ID) {
-		t.endJob(j, ending{end: model.EndNoDevice, reason: "its device " + d.ID + " was retired", origin: model.OriginDevice})
+		t.endJob(j, ending{end: model.EndNoDevice, reason: reason, origin: model.OriginDevice})
 	}
 }
 

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"rcd/fsm/command"
@@ -17,7 +18,7 @@ func (t *txn) sheetPut(b *command.SheetPut) outcome {
 	for _, s := range b.Sheets {
 		id := model.DeviceID(b.Host, s.Name)
 		switch {
-		case s.Name != "" && t.deviceOf(b.Host, s.Name) == nil:
+		case s.Name != "" && !t.hasDeviceOrParts(b.Host, s.Name):
 			return reject(command.DeviceNotFound, "host %q has not registered device %q; register it first", b.Host, short(s.Name))
 		case slices.Contains(named, id):
 			return reject(command.BadRequest, "duplicate usage sheet; send one for each device")
@@ -53,11 +54,17 @@ func (t *txn) sheetPut(b *command.SheetPut) outcome {
 	return outcome{}
 }
 
-// Sheet returns the usage sheet of a device, or that of its host, or nil. The sheet of a host has
-// an empty Name.
+// hasDeviceOrParts reports whether a host has a device with this name, or parts of a GPU with it.
+func (v *View) hasDeviceOrParts(host, name string) bool {
+	return slices.ContainsFunc(v.DevicesOfGPU(model.DeviceID(host, name)), func(d *model.Device) bool { return d.Host == host })
+}
+
+// Sheet returns the usage sheet of a device, that of its divided GPU, that of its host, or nil. The
+// sheet of a host has an empty Name.
 func (v *View) Sheet(d *model.Device) *model.Sheet {
 	if s := v.sheets.get(d.ID); s != nil {
 		return s
 	}
-	return v.sheets.get(model.DeviceID(d.Host, ""))
+	gpu, _ := d.GPU()
+	return cmp.Or(v.sheets.get(gpu), v.sheets.get(model.DeviceID(d.Host, "")))
 }

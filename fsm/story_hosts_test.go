@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"strconv"
 
 	"rcd/fsm/command"
 	"rcd/model"
@@ -33,6 +34,15 @@ func parseRegister(p *player, w *words) (stepCommand, error) {
 	}
 	if w.flag("builds environments") {
 		b.Protocol = model.ProtocolSetup
+	}
+	if w.flag("shares GPUs") {
+		b.Protocol = model.ProtocolParts
+	}
+	divided := map[string]int{}
+	for rest, ok := w.option("parts"); ok && len(rest) == 2; rest, ok = w.option("parts") { // parts gpu0 4
+		if divided[rest[0]], err = strconv.Atoi(rest[1]); err != nil {
+			return stepCommand{}, err
+		}
 	}
 	if b.Jobs, err = supervised(p, w); err != nil {
 		return stepCommand{}, err
@@ -65,6 +75,10 @@ func parseRegister(p *player, w *words) (stepCommand, error) {
 			b.Slots = append(b.Slots, d)
 		} else {
 			b.Devices = append(b.Devices, d)
+		}
+		for _, part := range partSpecs(d, divided[d.Name]) {
+			part.Begun = h.begun[part.Name]
+			b.Parts = append(b.Parts, part)
 		}
 	}
 	return stepCommand{body: b}, nil

@@ -69,6 +69,7 @@ func (s *submission) job(w *words) (model.JobSpec, error) {
 		spec.Of = n
 	case target == "slot":
 		spec.NoGPU = true
+	case target == "gpu": // without a selector
 	case pinnedTarget(target):
 		spec.Pinned = target
 	default:
@@ -111,6 +112,9 @@ func (s *submission) word(spec *model.JobSpec, word string) (err error) {
 	case "mem": // in G
 		spec.MemoryBytes, err = strconv.ParseInt(value, 10, 32)
 		spec.MemoryBytes <<= 30
+	case "vram": // in G
+		spec.VRAMBytes, err = strconv.ParseInt(value, 10, 32)
+		spec.VRAMBytes <<= 30
 	case "cpus":
 		var n uint64
 		n, err = strconv.ParseUint(value, 10, 32)

@@ -273,6 +273,9 @@ func deviceWords(v *View, d *model.Device) string {
 	if d.Absent {
 		words += ", no longer declared by its host"
 	}
+	if d.BlockedBy != "" {
+		words += ", blocked by " + d.BlockedBy
+	}
 	if d.MaxRuntimeS > 0 {
 		words += ", ceiling " + span(d.MaxRuntimeS*1000)
 	}

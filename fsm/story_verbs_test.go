@@ -14,6 +14,7 @@ import (
 // storyCommands are the verbs that make a command of an entry.
 //
 //	register box gpu0 ceiling=1h vram=80G, gpu1 detected:vram=40G (restarted)
+//	register box gpu0 vram=80G (shares GPUs, parts gpu0 4)       submit ann gpu vram=10 -- embed
 //	hello box (checked, supervises j-1)
 //	labels box detected gpu0 vram=80G, gpu1 vram=40G
 //	sheet box gpu0 "text"               sheet box "text"

@@ -67,6 +67,9 @@ func (t *txn) checkRequirementsInside(s *model.JobSpec, h *model.Job) outcome {
 	case h.MemoryBytes != 0 && s.MemoryBytes > h.MemoryBytes:
 		return reject(command.BadRequest, "%s %s is limited to %s of memory; request less", h.Kind, h.ID(), model.FormatMemory(h.MemoryBytes))
 	}
+	if a := t.checkVRAM(devicesInside(s, h), s); a.Code != command.OK {
+		return a
+	}
 	return t.checkHostSize(h.Devices[0], s)
 }
 
@@ -92,7 +95,7 @@ func (v *View) unmetRequirement(s *model.JobSpec) string {
 	}
 	// Match without the memory and CPU terms, to see whether they are the cause.
 	submitted := model.WithoutProtocol(s.Selector)
-	anySize := model.JobSpec{Selector: submitted, NoGPU: s.NoGPU}
+	anySize := model.JobSpec{Selector: submitted, NoGPU: s.NoGPU, VRAMBytes: s.VRAMBytes, Count: s.Count, Hosts: s.Hosts}
 	anySize.SelectHosts()
 	parsed, err := v.parseSelector(anySize.Selector)
 	if err != nil {

@@ -70,7 +70,7 @@ func (v *View) survey(j *model.Job, nowMS int64) (s survey, err error) {
 		s.whole = v.meta.Feature >= levelGPUs && scheduler.NeedsWhole(&j.JobSpec, s.selector)
 		for _, d := range v.devices.scan {
 			switch {
-			case s.excludes(d):
+			case s.excludes(d), v.isSuperseded(d):
 			case scheduler.SkipsDisplay(s.selector, d):
 				if s.selector.MatchStable(d.Label) && v.accessOf(j, d.Host) != model.AccessNone {
 					s.displays = append(s.displays, d)

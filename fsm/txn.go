@@ -129,6 +129,7 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 	t.countCapacity(old, now)
 	t.noteAbilities(old, now)
 	t.noteCard(old, now)
+	t.noteParts(old, now)
 	if now.ClaimedBy != 0 {
 		t.changedClaims = append(t.changedClaims, now.ClaimedBy)
 	}
@@ -147,7 +148,7 @@ func (t *txn) putDevice(row model.Device) *model.Device {
 		t.chargesOf(now).store(t.sched, now.ID)
 	}
 	if old == nil || old.State != now.State || old.Reason != now.Reason || old.Detail != now.Detail || old.Suspect != now.Suspect ||
-		!old.Drain.Equal(now.Drain) {
+		!old.Drain.Equal(now.Drain) || old.BlockedBy != now.BlockedBy {
 		t.emit(command.Event{Kind: command.EventDeviceState, Device: now.ID, Host: now.Host, Lease: now.Lease, Reason: now.Reason.String()})
 		t.deviceWebhook(old, now)
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -112,6 +113,8 @@ type WaitDevice struct {
 	// Suspect is why the device is paused, for display; empty if the job can use it.
 	Suspect string
 	Drain   *model.Drain // of its host; nil: none
+	// Blocked is View.BlockedText.
+	Blocked string
 
 	Job    uint64 // 0: none
 	Holder string
@@ -190,6 +193,9 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 		r := unusable(s)
 		if text := v.unmetRequirement(&s.job.JobSpec); text != "" {
 			r.Message = text
+		}
+		if r.Code == WaitNoDevice {
+			r.Message = cmp.Or(v.unmetVRAM(&s.job.JobSpec), r.Message)
 		}
 		if r.Code == WaitNoDevice && len(s.displays) > 0 {
 			r.Message = displayReason(s.displays).Message + ", and no other device matches"
@@ -497,10 +503,10 @@ func (v *View) busyText(s *survey, held []candidate) string {
 	return fmt.Sprintf("%d matching %s are busy", len(held), noun)
 }
 
-// isWholeGPU reports whether the labels of a device show that it is a GPU, and not a slice of one.
+// isWholeGPU reports whether the labels of a device show that it is a GPU, and not a slice or a part of one.
 func isWholeGPU(d *model.Device) bool {
 	_, hasVRAM := d.Label("vram")
-	return hasVRAM && !scheduler.IsSlice(d)
+	return hasVRAM && !scheduler.IsSlice(d) && !d.IsPart()
 }
 
 // ownedJob returns a name such as "ann's job j-17".
@@ -551,6 +557,8 @@ func outMessage(d *WaitDevice) string {
 		return host + " is being drained (" + shown(d.Drain.Reason) + ")"
 	case d.Absent:
 		return d.Device + " is no longer declared by its host"
+	case d.Blocked != "" && d.State == model.DeviceReady:
+		return d.Device + " " + d.Blocked
 	}
 	return "the host of " + d.Device + " is unreachable"
 }
@@ -590,6 +598,7 @@ func (v *View) waitDevices(of []candidate, nowMS int64) (devices []WaitDevice, m
 func (v *View) waitDevice(c candidate, nowMS int64) WaitDevice {
 	d := c.device
 	w := WaitDevice{Device: d.ID, State: d.State, Absent: d.Absent, Reason: d.Reason, Detail: d.Detail, ManualReason: v.manualReason(d), Drain: d.Drain}
+	w.Blocked = v.BlockedText(d)
 	if c.paused {
 		w.Suspect = d.Suspect
 	}

@@ -1,0 +1,292 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// The parts of a divided GPU are ordinary rows in the device table, and the GPU itself has no row.
+// When an operator changes the number of parts, the old and the new rows overlap
+// (model.Device.Overlaps). An old row stays for as long as it has a lease, and blocks the new ones.
+// It is then retired, and they inherit its quarantine.
+
+// DevicesOfGPU returns the device with this ID, if it exists, and the parts of the GPU with this
+// ID, sorted by ID. The caller owns the slice.
+func (v *View) DevicesOfGPU(id string) (devices []*model.Device) {
+	for key, d := range v.devices.from(id) {
+		if !strings.HasPrefix(key, id) {
+			break
+		}
+		if gpu, _ := d.GPU(); gpu == id || key == id {
+			devices = append(devices, d)
+		}
+	}
+	return devices
+}
+
+// overlapping returns the first device that overlaps d and meets a condition, or nil.
+func (v *View) overlapping(d *model.Device, meets func(*model.Device) bool) *model.Device {
+	gpu, _ := d.GPU()
+	for _, other := range v.DevicesOfGPU(gpu) {
+		if other.Overlaps(d) && meets(other) {
+			return other
+		}
+	}
+	return nil
+}
+
+// blockerOf returns the ID of a leased device that overlaps d, or "".
+func (v *View) blockerOf(d *model.Device) string {
+	if old := v.overlapping(d, func(other *model.Device) bool { return other.Lease != 0 }); old != nil {
+		return old.ID
+	}
+	return ""
+}
+
+// isSuperseded reports whether the host now declares the GPU of d with another number of parts.
+func (v *View) isSuperseded(d *model.Device) bool {
+	return d.Absent && v.overlapping(d, func(other *model.Device) bool { return !other.Absent }) != nil
+}
+
+// namesOverlap is model.Device.Overlaps for two IDs whose rows may not exist. It can be wrong for
+// a whole GPU that is named like a part.
+func namesOverlap(a, b string) bool {
+	gpuA, partsA := model.GPUOf(a)
+	gpuB, partsB := model.GPUOf(b)
+	return gpuA == gpuB && partsA != partsB
+}
+
+// declaresPart reports whether a registration lists a part with this name.
+func declaresPart(b *command.AgentRegister, name string) bool {
+	return slices.ContainsFunc(b.Parts, func(part model.DeviceSpec) bool { return part.Name == name })
+}
+
+// divides reports whether a registration lists parts of the GPU with this name.
+func divides(b *command.AgentRegister, name string) bool {
+	return slices.ContainsFunc(b.Parts, func(part model.DeviceSpec) bool {
+		gpu, _ := model.GPUOf(part.Name)
+		return gpu == name
+	})
+}
+
+// checkParts rejects a registration unless it lists all parts of each divided GPU, once and in
+// order. isWhole reports whether a name is that of one of the host's undivided devices.
+func (t *txn) checkParts(b *command.AgentRegister, isWhole func(name string) bool) outcome {
+	if len(b.Parts) > 0 && t.meta.Feature < command.LevelParts {
+		return reject(command.FeatureRefused, "parts of GPUs need feature level %d; upgrade all controllers", command.LevelParts)
+	}
+	var divided []string
+	for rest := b.Parts; len(rest) > 0; {
+		gpu, n := model.GPUOf(rest[0].Name)
+		if n == 1 || n > len(rest) || slices.Contains(divided, gpu) || !b.OnlyParts && !isWhole(gpu) {
+			return reject(command.BadRequest, "%q is not among the parts of a device of %q; list all parts of each GPU once", short(rest[0].Name), b.Host)
+		}
+		for i, name := range model.PartNames(gpu, n) {
+			if rest[i].Name != name {
+				return reject(command.BadRequest, "part %d of %q is named %q; name it %q", i+1, short(gpu), short(rest[i].Name), short(name))
+			}
+			if isWhole(name) {
+				return reject(command.BadRequest, "device %q has the name of a part of %q; rename it", short(name), short(gpu))
+			}
+			if a := t.checkDevice(b.Host, &rest[i]); a.Code != command.OK {
+				return a
+			}
+		}
+		divided, rest = append(divided, gpu), rest[n:]
+	}
+	return outcome{}
+}
+
+// declaresWhole reports whether a host currently offers an undivided device with this name.
+func (v *View) declaresWhole(host, name string) bool {
+	d := v.devices.get(model.DeviceID(host, name))
+	return d != nil && d.Host == host && !d.Absent && !d.IsPart()
+}
+
+// isOtherNameOfGPU reports whether a name without a row refers to a registered GPU. A host reports
+// both a divided GPU and its parts, because it does not know which of them have rows.
+func (v *View) isOtherNameOfGPU(host, name string) bool {
+	gpu, _ := model.GPUOf(name)
+	return v.meta.Feature >= command.LevelParts && (v.hasDeviceOrParts(host, name) || v.hasDeviceOrParts(host, gpu))
+}
+
+// LacksParts reports whether the GPU of one of a registered agent's parts is still offered whole,
+// although the feature level supports parts.
+func (v *View) LacksParts(host, instance string, parts []model.DeviceSpec) bool {
+	return v.meta.Feature >= command.LevelParts && v.Registered(host, instance) && slices.ContainsFunc(parts, func(part model.DeviceSpec) bool {
+		gpu, _ := model.GPUOf(part.Name)
+		return v.declaresWhole(host, gpu)
+	})
+}
+
+// addMissing adds the slots and parts of an agent that registered before the feature level
+// supported them.
+func (t *txn) addMissing(b *command.AgentRegister) outcome {
+	if a := t.reporter(b.Host, b.Instance); a.Code != command.OK {
+		return a
+	}
+	if a := t.checkParts(b, func(name string) bool { return t.declaresWhole(b.Host, name) }); a.Code != command.OK {
+		return a
+	}
+	if b.OnlySlots {
+		if a := t.addSlots(b); a.Code != command.OK {
+			return a
+		}
+	}
+	if b.OnlyParts && t.LacksParts(b.Host, b.Instance, b.Parts) {
+		t.addParts(b)
+	}
+	return outcome{}
+}
+
+// addParts replaces whole GPUs with their parts. The row of each GPU already reflects the jobs that
+// may have left processes on it, and settleParts passes that on.
+func (t *txn) addParts(b *command.AgentRegister) {
+	for i := range b.Parts {
+		if gpu, _ := model.GPUOf(b.Parts[i].Name); t.declaresWhole(b.Host, gpu) {
+			t.declareDevice(b, &b.Parts[i], leftovers{})
+		}
+	}
+	for _, d := range t.DevicesOn(b.Host) {
+		if divides(b, d.Name) {
+			t.markAbsent(d)
+		}
+	}
+	t.addReportedFaults(b)
+}
+
+// withPartLabel returns the labels that a host reported, with model.PartLabel only if isPart.
+func (t *txn) withPartLabel(labels []model.KV, isPart bool) []model.KV {
+	if t.meta.Feature < command.LevelParts {
+		return labels
+	}
+	labels = slices.DeleteFunc(slices.Clone(labels), func(l model.KV) bool { return l.Key == model.PartLabel })
+	if isPart {
+		labels = append(labels, model.KV{Key: model.PartLabel, Value: "true"})
+	}
+	return labels
+}
+
+// inheritedLabels returns the detected labels for a new device whose host could not detect any:
+// those of a device that it overlaps, except for the sizes, which differ.
+func (v *View) inheritedLabels(d *model.Device) []model.Label {
+	old := v.overlapping(d, func(other *model.Device) bool { return len(other.Detected) > 0 })
+	if old == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(old.Detected), func(l model.Label) bool { return strings.Contains(l.Key, "vram") })
+}
+
+// noteParts marks a host for settleParts when it declares other devices, or when the lease of an
+// undeclared device changes. old is nil for a new device.
+func (t *txn) noteParts(old, now *model.Device) {
+	changed := old == nil || old.Absent != now.Absent || now.Absent && old.Lease != now.Lease
+	if changed && t.meta.Feature >= command.LevelParts {
+		t.changedParts = append(t.changedParts, now.Host)
+	}
+}
+
+// settleParts retires superseded devices without a lease, and updates Device.BlockedBy. It must run
+// after each command, before anything places a job.
+func (t *txn) settleParts() {
+	hosts := t.changedParts
+	t.changedParts = nil
+	slices.Sort(hosts)
+	for _, host := range slices.Compact(hosts) {
+		for _, d := range t.DevicesOn(host) {
+			if d.Lease == 0 && t.isSuperseded(d) {
+				t.retireSuperseded(d.ID)
+			}
+		}
+		for _, d := range t.DevicesOn(host) {
+			if blocker := t.blockerOf(d); blocker != d.BlockedBy {
+				row := *d
+				row.BlockedBy = blocker
+				t.putDevice(row)
+			}
+		}
+	}
+}
+
+// retireSuperseded removes a device, and passes its quarantine on to the devices that replace it.
+// Dividing a GPU differently neither repairs it nor ends the processes on it (invariant 7).
+func (t *txn) retireSuperseded(id string) {
+	t.retryAll() // so that those pinned to it end
+	old := t.mustDevice(id)
+	gpu, _ := old.GPU()
+	reason := "its device " + id + " no longer exists, because the parts of " + gpu + " were changed"
+	if gpu == id {
+		reason = "its device " + id + " was divided into parts; use --vram to get one"
+	}
+	t.retireBecause(old, reason)
+	if old.State != model.DeviceUnhealthy {
+		return
+	}
+	for _, d := range t.DevicesOfGPU(gpu) {
+		if d.Absent {
+			continue
+		}
+		row := *d
+		if old.Reason == model.ReasonFault {
+			t.addFaults(&row, old.Faults...)
+		} else {
+			quarantine(old.Reason, old.Detail)(t, &row)
+		}
+		row.NeedsProof = row.NeedsProof || old.NeedsProof
+		t.putDevice(row)
+	}
+}
+
+// faultsOfSuperseded returns the faults in a late result that name a retired device of the job
+// which d has replaced.
+func (v *View) faultsOfSuperseded(d *model.Device, b *command.JobFinish, j *model.Job) (faults []model.Fault) {
+	for _, id := range j.Devices {
+		if v.meta.Feature >= command.LevelParts && v.devices.get(id) == nil && namesOverlap(id, d.ID) {
+			_, name := model.SplitDeviceID(id)
+			faults = append(faults, faultsOf(&model.Device{ID: id, Host: j.Host, Name: name}, b, j)...)
+		}
+	}
+	return faults
+}
+
+// concernsGPU reports whether a fault affects a whole GPU. What a job has left behind affects only
+// the part that it ran on.
+func concernsGPU(f model.Fault) bool {
+	return f.Check != model.CheckLeftovers && f.Check != model.CheckProcesses
+}
+
+// addSharedFaults is addFaults for a report of a host or an operator. It also stores the other
+// devices of the GPU with the faults that concern them, before they can get a job. The host reports
+// a fault for each part, so a part that has one with the same check needs no copy.
+func (t *txn) addSharedFaults(d *model.Device, faults ...model.Fault) {
+	t.addFaults(d, faults...)
+	for _, f := range faults {
+		if !concernsGPU(f) {
+			continue
+		}
+		gpu, _ := d.GPU()
+		for _, other := range t.DevicesOfGPU(gpu) {
+			known := slices.ContainsFunc(other.Faults, func(have model.Fault) bool { return have.Check == f.Check })
+			if other.ID != d.ID && !known {
+				row := *other
+				t.addFaults(&row, f)
+				t.putDevice(row)
+			}
+		}
+	}
+}
+
+// parts verifies that overlapping devices are never leased together, and that settleParts has run.
+func (c *checker) parts(d *model.Device) {
+	switch blocker := c.v.blockerOf(d); {
+	case d.Lease != 0 && blocker != "":
+		c.found("devices %s and %s use the same GPU memory, and both have a lease", d.ID, blocker)
+	case d.BlockedBy != blocker:
+		c.found("device %s is blocked by %q, computed from the rows %q", d.ID, d.BlockedBy, blocker)
+	case d.Lease == 0 && c.v.isSuperseded(d):
+		c.found("device %s was superseded and has no lease, but is not retired", d.ID)
+	}
+}
