@@ -39,7 +39,7 @@ func (a *agent) hasCard(names []string, d config.Device) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return a.config.Card(name) == d.Name })
 }
 
-// divideFacts gives the parts the labels and usage sheets of their GPUs.
+// divideFacts gives the parts the labels of their GPUs.
 func (a *agent) divideFacts() {
 	for _, card := range a.deviceNames() {
 		a.facts.Divide(card, a.gpus.Parts(card))

@@ -28,13 +28,6 @@ func dividedAgent(t *testing.T, c config.Config, parts int) *agent {
 
 func TestTheHelloListsPartsBesideTheirGPU(t *testing.T) {
 	c := testConfig(dataDir(t), newControl(t))
-	c.SheetDir = t.TempDir()
-	if err := os.Mkdir(filepath.Join(c.SheetDir, "host.d"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(c.SheetDir, "host.d", "gpu1.md"), []byte("note\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	a := dividedAgent(t, c, 4)
 	a.observe()
 	a.facts.AwaitLabels(t.Context())
@@ -46,14 +39,14 @@ func TestTheHelloListsPartsBesideTheirGPU(t *testing.T) {
 	for _, l := range slices.Concat(hello.Parts[3].Declared, hello.Parts[3].Detected) {
 		labels[l.Key] = l.Value
 	}
-	for key, want := range map[string]string{"vram": "19G", "vram_free": "", "model": "H100", "room": "7"} {
+	for key, want := range map[string]string{"vram": "19G", "vram_free": "", model.WholeVRAMLabel: "81920M", "model": "H100", "room": "7"} {
 		if labels[key] != want {
 			t.Errorf("a part has %s=%q, want %q", key, labels[key], want)
 		}
 	}
-	await.True(t, "the sheet of a part", func() bool {
-		return slices.Contains(a.Facts().Sheets, model.SheetText{Name: "gpu1-4of4", Body: "note\n"})
-	})
+	if !slices.ContainsFunc(a.Facts().Labels, func(d model.DeviceLabels) bool { return d.Name == "gpu1-4of4" }) {
+		t.Error("later changes of a part's labels are not reported")
+	}
 }
 
 func TestAnotherDivisionWaitsForTheJobsOfTheEarlierOne(t *testing.T) {

@@ -105,10 +105,11 @@ func (a agents) Attached(host string) { a.c.notify.jobsOn(a.c.machine.View(), ho
 
 // WantsProof implements session.Backend. A device whose automatic recoveries are used up waits for
 // an operator, and so do all devices of a host with manual clear. Jobs that the host still reports
-// must end first. The hello with a proof also has the slots, with their present labels.
+// must end first. The hello with a proof also has the slots and parts, with their labels.
 func (a agents) WantsProof(hello wire.Hello) bool {
 	view := a.c.machine.View()
-	return !hello.RequireManualClear && view.ProofWanted(hello.Host) || session.MissingSlots(view, hello) != nil
+	lacksDevices := session.MissingSlots(view, hello) != nil || session.MissingParts(view, hello) != nil
+	return lacksDevices || (!hello.RequireManualClear && view.ProofWanted(hello.Host))
 }
 
 // Prove implements session.Backend.
@@ -117,6 +118,12 @@ func (a agents) Prove(ctx context.Context, hello wire.Hello) error {
 		if _, err := a.record(ctx, body); err != nil {
 			return fmt.Errorf("add the slots of %s: %w", hello.Host, err)
 		}
+	}
+	if body := session.MissingParts(a.c.machine.View(), hello); body != nil {
+		if _, err := a.record(ctx, body); err != nil {
+			return fmt.Errorf("divide the GPUs of %s: %w", hello.Host, err)
+		}
+		return session.ErrPartsAdded
 	}
 	if !a.WantsProof(hello) {
 		return nil

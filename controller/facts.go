@@ -63,15 +63,15 @@ func (a agents) Fault(ctx context.Context, host, instance string, f model.Fault)
 	body, view := &command.DeviceFault{Device: id, Instance: instance, Detail: f.Detail, VerifyFailed: f.VerifyFailed, Check: f.Check, Cause: f.Cause}, a.c.machine.View()
 	command.Lower(body, view.FeatureLevel())
 	// An agent repeats the faults that still hold, and sends those of a divided GPU under all its names.
-	if !view.FaultChanges(body) || view.Device(id) == nil {
+	if !faultChanges(view, *body) {
 		if _, err := a.c.node.Read(ctx, raftnode.Linearizable); err != nil {
 			return fmt.Errorf("fault of %s: %w", id, err)
 		}
 		view = a.c.machine.View()
-		if view.Device(id) == nil {
+		if len(view.DevicesOfGPU(id)) == 0 {
 			return &session.Refusal{Code: string(command.DeviceNotFound), Message: fmt.Sprintf("no such device %.80q; see: rc devices", id)}
 		}
-		if !view.FaultChanges(body) {
+		if !faultChanges(view, *body) {
 			return nil
 		}
 	}
@@ -79,6 +79,17 @@ func (a agents) Fault(ctx context.Context, host, instance string, f model.Fault)
 		return fmt.Errorf("fault of %s: %w", id, err)
 	}
 	return nil
+}
+
+// faultChanges reports whether a fault would change its device or, for a divided GPU, one of the parts.
+func faultChanges(view *fsm.View, fault command.DeviceFault) bool {
+	for _, d := range view.DevicesOfGPU(fault.Device) {
+		fault.Device = d.ID
+		if view.FaultChanges(&fault) {
+			return true
+		}
+	}
+	return false
 }
 
 // Drain implements session.Backend. It proposes nothing if nothing would change, because the agent

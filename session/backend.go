@@ -55,7 +55,7 @@ type Backend interface {
 	// proof may end.
 	WantsProof(hello wire.Hello) bool
 
-	// Prove proposes the proof in a later hello of an attached host.
+	// Prove proposes the proof in a later hello of an attached host. It may return ErrPartsAdded.
 	Prove(ctx context.Context, hello wire.Hello) error
 
 	// Controllers returns all controllers with their --listen addresses. The hub does not change

@@ -60,6 +60,8 @@ func (d *PendingUpdates) Begin(host string) (settle func()) {
 // FactTable is the view of the lease table that facts are compared with.
 type FactTable interface {
 	Device(id string) *model.Device
+	// DevicesOfGPU returns the device with an ID, if it exists, and the parts of the GPU with that ID.
+	DevicesOfGPU(id string) []*model.Device
 	// Sheet returns the usage sheet for a device: its own, or that of its host, or nil.
 	Sheet(d *model.Device) *model.Sheet
 }
@@ -89,10 +91,10 @@ func differingLabels(table FactTable, host string, reported []model.DeviceLabels
 	return sets
 }
 
-// differingSheets is differingLabels for usage sheets.
+// differingSheets is differingLabels for usage sheets. A divided GPU has a sheet, but no row.
 func differingSheets(table FactTable, host string, reported []model.SheetText, all bool) (sheets []model.SheetText) {
 	for _, s := range reported {
-		if s.Name != "" && table.Device(model.DeviceID(host, s.Name)) == nil {
+		if s.Name != "" && len(table.DevicesOfGPU(model.DeviceID(host, s.Name))) == 0 {
 			continue
 		}
 		if all || bodyOf(table, host, s.Name) != s.Body {

@@ -242,8 +242,8 @@ func (f *fileConfig) check() error {
 	if limit := f.MaxRuntime; limit != 0 && (limit < time.Second || limit > longestRuntime) {
 		return at("max_runtime", "max_runtime is %v; use 1s to 3650d, or remove the key to have no limit", limit)
 	}
-	if n := f.Devices.count(); n > MaxDevices {
-		return at("devices", "%d devices; a host can have at most %d", n, MaxDevices)
+	if len(f.Devices) > MaxDevices {
+		return at("devices", "%d devices; a host can have at most %d", len(f.Devices), MaxDevices)
 	}
 	seen := map[string]bool{}
 	for i, d := range f.Devices {

@@ -52,11 +52,3 @@ func (f *fileConfig) checkParts(d fileDevice) error {
 	}
 	return nil
 }
-
-// count returns the number of devices that the list declares, counting each part.
-func (d fileDevices) count() (n int) {
-	for _, device := range d {
-		n += min(max(device.Parts, 1), model.MaxParts)
-	}
-	return n
-}

@@ -1,7 +1,6 @@
 package facts
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -27,7 +26,6 @@ const (
 // sheets are the usage sheets on disk, by device; "" is the host.
 type sheets struct {
 	dir     string
-	parts   map[string]division
 	bodies  map[string]string // "" : there is none; missing: it cannot be read
 	notices map[string]string // why a sheet is not published, or was shortened
 }
@@ -37,13 +35,13 @@ func (s sheets) path(name string) string {
 	if name == "" {
 		return filepath.Join(s.dir, "host.md")
 	}
-	return filepath.Join(s.dir, "host.d", cmp.Or(s.parts[name].card, name)+".md")
+	return filepath.Join(s.dir, "host.d", name+".md")
 }
 
 // readSheets reads the sheets of the host and its devices. If they exceed the limit of the lease
 // table, the longest ones are cut to the same length and end with a notice.
-func readSheets(dir string, devices []string, parts map[string]division) sheets {
-	s := sheets{dir: dir, parts: parts, bodies: map[string]string{}, notices: map[string]string{}}
+func readSheets(dir string, devices []string) sheets {
+	s := sheets{dir: dir, bodies: map[string]string{}, notices: map[string]string{}}
 	for _, name := range append([]string{""}, devices...) {
 		text, err := readSheet(s.path(name))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {

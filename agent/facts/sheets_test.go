@@ -34,7 +34,7 @@ func TestInvalidSheetKeepsPublishedOne(t *testing.T) {
 	published := 0
 	s := New([]string{"gpu0", "gpu1"}, nil, nil, slog.New(slog.DiscardHandler), func() { published++ })
 	read := func() map[string]string {
-		s.updateSheets(readSheets(dir, s.devices, nil), nil)
+		s.updateSheets(readSheets(dir, s.devices), nil)
 		out := map[string]string{}
 		for _, sheet := range s.Facts().Sheets {
 			out[sheet.Name] = fmt.Sprint(len(sheet.Body))
@@ -78,7 +78,7 @@ func TestLongSheetIsCutWithNotice(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
 			writeSheet(t, dir, "host.md", tt.text)
-			s := readSheets(dir, []string{"gpu0"}, nil)
+			s := readSheets(dir, []string{"gpu0"})
 			body := s.bodies[""]
 			notice := fmt.Sprintf("[cut: the file has %d bytes, the sheets of a host 64 KiB in all]\n", len(tt.text))
 			if len(body) > maxSheets || len(body) < maxSheets-200 || !utf8.ValidString(body) || !strings.HasSuffix(body, tt.last+notice) {
@@ -91,11 +91,11 @@ func TestLongSheetIsCutWithNotice(t *testing.T) {
 	}
 	dir := t.TempDir()
 	writeSheet(t, dir, "host.md", strings.Repeat("é", maxSheets/2))
-	if s := readSheets(dir, nil, nil); len(s.bodies[""]) != maxSheets || len(s.notices) != 0 {
+	if s := readSheets(dir, nil); len(s.bodies[""]) != maxSheets || len(s.notices) != 0 {
 		t.Error("a sheet that fits is cut")
 	}
 	writeSheet(t, dir, "host.md", strings.Repeat("x", maxSheets/2)+"\xff"+strings.Repeat("x", maxSheets))
-	if s := readSheets(dir, nil, nil); !strings.Contains(s.notices[""], "UTF-8") {
+	if s := readSheets(dir, nil); !strings.Contains(s.notices[""], "UTF-8") {
 		t.Errorf("notices %q", s.notices)
 	}
 }
@@ -107,7 +107,7 @@ func TestLongestSheetsOfHostAreCut(t *testing.T) {
 	writeSheet(t, dir, "host.d/a.md", strings.Repeat("a\n", 20000))
 	writeSheet(t, dir, "host.d/b.md", strings.Repeat("b\n", 50000))
 	writeSheet(t, dir, "host.d/c.md", strings.Repeat("c\n", 5000))
-	s := readSheets(dir, names, nil)
+	s := readSheets(dir, names)
 	total := 0
 	for _, body := range s.bodies {
 		total += len(body)
@@ -127,7 +127,7 @@ func TestLongestSheetsOfHostAreCut(t *testing.T) {
 		writeSheet(t, dir, "host.d/"+name+".md", strings.Repeat("é", 40000))
 	}
 	total = 0
-	for _, body := range readSheets(dir, names, nil).bodies {
+	for _, body := range readSheets(dir, names).bodies {
 		if total += len(body); !utf8.ValidString(body) {
 			t.Error("cut inside a rune")
 		}
@@ -144,19 +144,19 @@ func TestCutSheetIsLoggedOnce(t *testing.T) {
 	k := New([]string{"gpu0"}, nil, nil, slog.New(slog.NewTextHandler(&log, nil)), func() { published++ })
 	for n := range 3 {
 		writeSheet(t, dir, "host.md", strings.Repeat("x\n", maxSheets+n))
-		k.updateSheets(readSheets(dir, k.devices, nil), nil)
-		k.updateSheets(readSheets(dir, k.devices, nil), nil)
+		k.updateSheets(readSheets(dir, k.devices), nil)
+		k.updateSheets(readSheets(dir, k.devices), nil)
 	}
 	if n := strings.Count(log.String(), "its end is cut"); n != 1 || published != 3 {
 		t.Errorf("logged %d times, published %d times:\n%s", n, published, log.String())
 	}
 	writeSheet(t, dir, "host.md", "short")
-	k.updateSheets(readSheets(dir, k.devices, nil), nil)
+	k.updateSheets(readSheets(dir, k.devices), nil)
 	if !slices.Contains(k.Facts().Sheets, model.SheetText{Body: "short"}) {
 		t.Errorf("%+v", k.Facts().Sheets)
 	}
 	writeSheet(t, dir, "host.md", strings.Repeat("x\n", maxSheets))
-	k.updateSheets(readSheets(dir, k.devices, nil), nil)
+	k.updateSheets(readSheets(dir, k.devices), nil)
 	if n := strings.Count(log.String(), "its end is cut"); n != 2 {
 		t.Errorf("logged %d times:\n%s", n, log.String())
 	}

@@ -29,7 +29,7 @@ const (
 // Store contains the published facts: the labels of all sources, rounded, and the usage sheets.
 type Store struct {
 	devices []string
-	parts   map[string]division // by the name of a part; see Divide
+	parts   []part // see Divide
 	log     *slog.Logger
 	changed func()        // there are new facts to publish
 	ready   chan struct{} // closed once there are labels
@@ -57,26 +57,34 @@ type sourceState struct {
 // returns the directory of the usage sheets; nil: there are none. If two sources have the same key,
 // the later source has priority.
 func New(devices []string, sources []Source, sheets func() string, log *slog.Logger, changed func()) *Store {
-	s := &Store{devices: slices.Clone(devices), parts: map[string]division{}, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}, pinned: map[string]Labels{}}
+	s := &Store{devices: devices, log: log, changed: changed, ready: make(chan struct{}), sheets: sheets, bodies: map[string]string{}, pinned: map[string]Labels{}}
 	for _, source := range sources {
 		s.sources = append(s.sources, &sourceState{Source: source, labels: source.Last})
 	}
 	return s
 }
 
-// division is the GPU of a part, and its number of parts.
-type division struct {
-	card  string
-	parts int
+// part is one of so many parts of the device card.
+type part struct {
+	name, card string
+	of         int
 }
 
-// Divide adds the parts of a device, which get its labels and its usage sheet. It must be called
-// before any other method.
+// Divide adds the parts of a device, which get its labels. They have no usage sheets of their own.
+// It must be called before any other method.
 func (s *Store) Divide(card string, parts []string) {
-	s.devices = append(s.devices, parts...)
-	for _, part := range parts {
-		s.parts[part] = division{card, len(parts)}
+	for _, name := range parts {
+		s.parts = append(s.parts, part{name, card, len(parts)})
 	}
+}
+
+// labeled returns the devices, followed by the parts.
+func (s *Store) labeled() []string {
+	names := slices.Clone(s.devices)
+	for _, p := range s.parts {
+		names = append(names, p.name)
+	}
+	return names
 }
 
 // inherited returns the labels of a source that a device gets from its host and, for a part, from
@@ -84,10 +92,10 @@ func (s *Store) Divide(card string, parts []string) {
 func (s *Store) inherited(source Labels, device string) map[string]string {
 	labels := map[string]string{}
 	maps.Copy(labels, source[""])
-	if of, isPart := s.parts[device]; isPart {
-		maps.Copy(labels, source[of.card])
+	if i := slices.IndexFunc(s.parts, func(p part) bool { return p.name == device }); i >= 0 {
+		maps.Copy(labels, source[s.parts[i].card])
 		delete(labels, model.UsedOutsideLabel) // measured for each part
-		probe.DivideLabels(labels, of.parts)
+		probe.DivideLabels(labels, s.parts[i].of)
 	}
 	return labels
 }
@@ -103,7 +111,7 @@ func (s *Store) Run(ctx context.Context) {
 	}
 	if s.sheets != nil {
 		wait.Go(func() {
-			read := func(context.Context) (sheets, error) { return readSheets(s.sheets(), s.devices, s.parts), nil }
+			read := func(context.Context) (sheets, error) { return readSheets(s.sheets(), s.devices), nil }
 			repeat(ctx, sheetsEvery, sheetsTimeout, 0, read, s.updateSheets)
 		})
 	}
@@ -199,7 +207,7 @@ func (s *Store) publishIfChanged() {
 func (s *Store) merged() map[string]map[string]string {
 	all := make(map[string]map[string]string, len(s.devices))
 	excess := ""
-	for _, device := range slices.Concat([]string{""}, s.devices) {
+	for _, device := range slices.Concat([]string{""}, s.labeled()) {
 		set := map[string]string{}
 		for _, labels := range s.pinned {
 			maps.Copy(set, labels[""])
@@ -238,7 +246,7 @@ func (s *Store) Facts() wire.Facts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var f wire.Facts
-	for _, device := range s.devices {
+	for _, device := range s.labeled() {
 		if s.labels != nil {
 			f.Labels = append(f.Labels, model.DeviceLabels{Name: device, Labels: s.list(device)})
 		}

@@ -34,12 +34,12 @@ func TestSheetsAndProbesCanHaveAnyEncoding(t *testing.T) {
 	dir := t.TempDir()
 	for _, text := range []string{"\uFEFF# a\nb\n", windows("# a\nb\n")} {
 		writeSheet(t, dir, "host.md", text)
-		if got := readSheets(dir, nil, nil); got.bodies[""] != "# a\nb\n" {
+		if got := readSheets(dir, nil); got.bodies[""] != "# a\nb\n" {
 			t.Errorf("%q: got %+v", text, got)
 		}
 	}
 	writeSheet(t, dir, "host.md", "# a\ncaf\xe9\n")
-	if got := readSheets(dir, nil, nil).notices[""]; !strings.Contains(got, "line 2: the byte 0xE9 is not UTF-8") {
+	if got := readSheets(dir, nil).notices[""]; !strings.Contains(got, "line 2: the byte 0xE9 is not UTF-8") {
 		t.Errorf("Latin-1: got %q", got)
 	}
 	for _, text := range []string{"\uFEFF{\"a\":\u00a01}", windows("{\"a\":1}\n")} {

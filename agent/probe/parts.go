@@ -28,10 +28,12 @@ func CheckParts(vram string, parts int) error {
 // DivideLabels turns the labels of a GPU into those of each of its parts. The GPU's free memory says
 // nothing about a part.
 func DivideLabels(labels map[string]string, parts int) {
-	bytes, err := typed.Size(labels["vram"])
+	whole := labels["vram"]
+	bytes, err := typed.Size(whole)
 	delete(labels, "vram")
 	delete(labels, "vram_free")
 	if err == nil && bytes > 0 {
+		labels[model.WholeVRAMLabel] = whole
 		labels["vram"] = model.PartVRAM(uint64(bytes), parts)
 	}
 }
