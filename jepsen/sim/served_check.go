@@ -285,6 +285,9 @@ func (x *checker) released(r *run) {
 	for _, b := range h.bundles() {
 		b.last = b.of == r
 	}
+	if x.w.options.latest && x.w.chance(50) { // last copies are too rare for a random download to meet one
+		x.w.after(0, func() { x.w.clients.fetchResultsOf(r.Job) })
+	}
 }
 
 // recordEviction records the last copies that the lease table gives up.

@@ -55,8 +55,13 @@ func (c *clients) fetchResults() {
 			j = other.Job
 		}
 	}
-	x.lastRun(j.Number).fetched = true
-	receipt := &command.ResultsFetched{Job: j.Number, Download: model.DownloadFinal, Digest: strings.Repeat("0", 64)}
+	c.fetchResultsOf(j.Number)
+}
+
+// fetchResultsOf downloads the results of a finished job, and sends the receipt.
+func (c *clients) fetchResultsOf(job uint64) {
+	c.w.checker.lastRun(job).fetched = true
+	receipt := &command.ResultsFetched{Job: job, Download: model.DownloadFinal, Digest: strings.Repeat("0", 64)}
 	c.propose(command.Request{}, receipt, func(response) { c.w.evictBundles() })
 }
 

@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"os"
+	"slices"
 	"testing"
 
 	"rcd/model"
@@ -27,14 +28,18 @@ var expectedServed = []string{
 }
 
 func TestLastCopiesStayAtTheLatestLevel(t *testing.T) {
-	sum := sweepSeeds(t, *firstFlag, *servedFlag/3, Options{served: true, latest: true}, func(seed uint64, err error) bool {
-		t.Errorf("seed %d: %v", seed, err)
-		return *failFast
-	})
-	for _, name := range []string{"results released", "fetched copy evicted"} {
-		if sum[name] == 0 {
-			t.Errorf("too little coverage: %q never occurred", name)
-		}
+	// About one seed in fifteen releases results, and any change of the scheduler picks other seeds.
+	const maxSeeds = 100
+	missing, batch := []string{"results released", "fetched copy evicted"}, max(*servedFlag/3, 1)
+	for done := 0; len(missing) > 0 && done < maxSeeds; done += batch {
+		sum := sweepSeeds(t, *firstFlag+uint64(done), batch, Options{served: true, latest: true}, func(seed uint64, err error) bool {
+			t.Errorf("seed %d: %v", seed, err)
+			return *failFast
+		})
+		missing = slices.DeleteFunc(missing, func(name string) bool { return sum[name] > 0 })
+	}
+	if len(missing) > 0 {
+		t.Errorf("too little coverage: %q never occurred", missing)
 	}
 }
 
