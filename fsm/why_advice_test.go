@@ -72,6 +72,32 @@ func TestAdviceNamesTheCeilingOfFreeDevicesAndFewerHosts(t *testing.T) {
 	l.wantAdvice(wide, AdviceLimits{}, Advice{Hosts: 2})
 }
 
+func TestAdviceNamesTheLargestFreePart(t *testing.T) {
+	l := began(t)
+	r := register("box", "i1")
+	for i, parts := range []int{1, 2, 4, 8} {
+		gpu := spec(fmt.Sprint("gpu", i), 0, model.ProtocolLabel, fmt.Sprint(model.ProtocolParts), "vram", "80G")
+		r.Protocol, r.Devices, r.Parts = model.ProtocolParts, append(r.Devices, gpu), append(r.Parts, partSpecs(gpu, parts)...)
+	}
+	l.ok(r)
+	l.wantOn(l.queued(selecting("vram")), "box:gpu0")
+	l.wantOn(l.queued(needing(30)), "box:gpu1-1of2")
+	l.wantOn(l.queued(needing(30)), "box:gpu1-2of2")
+	l.wantAdvice(selecting("vram>=40G"), AdviceLimits{})
+	l.wantAdvice(needing(30), AdviceLimits{}, Advice{VRAMBytes: 19 << 30})
+
+	hold := selecting("vram")
+	hold.Kind, hold.Command, hold.MaxRuntimeS = model.KindHold, nil, hourS
+	for i, s := range []model.JobSpec{selecting("vram"), hold} {
+		j := l.queued(s)
+		advice := l.m.View().AdviseJob(j, AdviceLimits{}, l.nowMS())
+		if want := []Advice{{VRAMBytes: 19 << 30, Again: s.Kind == model.KindJob}}; !slices.Equal(advice, want) {
+			t.Fatalf("%+v, want %+v", advice, want)
+		}
+		l.wantOn(l.follow(advice[0], s, j.Number), fmt.Sprintf("box:gpu2-%dof4", i+1))
+	}
+}
+
 func TestAdviceFitsTheOtherOptionsOfAQueuedJob(t *testing.T) {
 	l := adviceLog(t, 1, 2, noCeilings)
 	l.queued(jobOf("ann", 1, 20*60))
@@ -163,6 +189,8 @@ func (l *log) follow(a Advice, s model.JobSpec, queued uint64) *model.Job {
 	switch {
 	case a.MaxRuntimeS != 0:
 		s.MaxRuntimeS = a.MaxRuntimeS
+	case a.VRAMBytes != 0:
+		s.VRAMBytes = a.VRAMBytes
 	case a.Count != 0:
 		s.Count = a.Count
 	case a.Hosts != 0:
