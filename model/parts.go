@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-
-	"rcd/model/selector"
 )
 
 // An operator can divide a GPU into equal parts. Each part is a device with its own exclusive
@@ -105,11 +103,14 @@ func (s *JobSpec) MayShareGPU() bool { return s.VRAMBytes != 0 && s.PerHost() ==
 // selector, a whole GPU counts with its advertised size. The label of a part is compared as it is.
 func VRAMSelector(bytes int64) string { return fmt.Sprintf("vram>=%d", bytes) }
 
+// partsTerm is selector.PartsTerm. This package cannot import that one.
+const partsTerm = "!rcd_parts_excluded"
+
 // vramTerms returns the selector terms that SelectHosts adds for VRAMBytes, each after a comma.
 func (s *JobSpec) vramTerms() string {
 	switch {
 	case s.MayShareGPU():
-		return "," + VRAMSelector(s.VRAMBytes) + "," + selector.PartsTerm
+		return "," + VRAMSelector(s.VRAMBytes) + "," + partsTerm
 	case s.VRAMBytes != 0:
 		return "," + VRAMSelector(s.VRAMBytes)
 	}

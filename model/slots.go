@@ -102,7 +102,7 @@ func (s *JobSpec) checkSubmittedSelector() error {
 	if strings.Contains(s.Selector, SlotLabel) {
 		return fmt.Errorf("the selector of a job cannot use %s; request no GPU instead (--gpus 0)", SlotLabel)
 	}
-	if strings.Contains(s.Selector, PartLabel) { // the key of selector.PartsTerm contains it too
+	if strings.Contains(s.Selector, PartLabel) { // partsTerm contains it too
 		return fmt.Errorf("the selector of a job cannot use %s; to share a GPU, state the GPU memory that the job needs (--vram)", PartLabel)
 	}
 	return nil
