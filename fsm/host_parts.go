@@ -81,7 +81,8 @@ func (t *txn) checkParts(b *command.AgentRegister, isWhole func(name string) boo
 	var divided []string
 	for rest := b.Parts; len(rest) > 0; {
 		gpu, n := model.GPUOf(rest[0].Name)
-		if n == 1 || n > len(rest) || slices.Contains(divided, gpu) || !b.OnlyParts && !isWhole(gpu) {
+		hasGPU := b.OnlyParts || isWhole(gpu) // addParts skips a GPU that was retired or is already divided
+		if n == 1 || n > len(rest) || slices.Contains(divided, gpu) || !hasGPU {
 			return reject(command.BadRequest, "%q is not among the parts of a device of %q; list all parts of each GPU once", short(rest[0].Name), b.Host)
 		}
 		for i, name := range model.PartNames(gpu, n) {
@@ -183,7 +184,7 @@ func (v *View) inheritedLabels(d *model.Device) []model.Label {
 // noteParts marks a host for settleParts when it declares other devices, or when the lease of an
 // undeclared device changes. old is nil for a new device.
 func (t *txn) noteParts(old, now *model.Device) {
-	changed := old == nil || old.Absent != now.Absent || now.Absent && old.Lease != now.Lease
+	changed := old == nil || old.Absent != now.Absent || (now.Absent && old.Lease != now.Lease)
 	if changed && t.meta.Feature >= command.LevelParts {
 		t.changedParts = append(t.changedParts, now.Host)
 	}

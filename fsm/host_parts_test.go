@@ -84,7 +84,8 @@ func TestLawsHoldWhilePartsChange(t *testing.T) {
 		for _, e := range s.l.events {
 			j, d := v.Job(e.Job), v.Device(e.Device)
 			if e.Kind == command.EventJobPlaced && j != nil && d != nil && d.IsPart() {
-				if placed++; j.Pinned == "" && (!j.MayShareGPU() || j.VRAMBytes > vramOf(d)) {
+				placed++
+				if j.Pinned == "" && (!j.MayShareGPU() || j.VRAMBytes > vramOf(d)) {
 					t.Fatalf("%+v was placed on %s", j, d.ID)
 				}
 			}

@@ -56,7 +56,8 @@ func usableVRAM(d *model.Device, requested int64) string {
 // dividedText explains that an ID names a divided GPU, or returns "" if it does not.
 func (v *View) dividedText(id string) string {
 	for _, d := range v.DevicesOfGPU(id) {
-		if _, parts := d.GPU(); d.ID != id && !d.Absent {
+		if d.ID != id && !d.Absent {
+			_, parts := d.GPU()
 			return fmt.Sprintf("%s is divided into %s; use --vram SIZE instead of a device, or name a part, such as %s", id, textfmt.Count(parts, "part"), d.ID)
 		}
 	}
