@@ -243,16 +243,7 @@ func (v *view) partsWithLabels(text string) (ids []string) {
 	}
 	parsed = parsed.WithParts()
 	for d := range v.DevicesWithPrefix("") {
-		if !d.IsPart() || d.Absent {
-			continue
-		}
-		label := func(key string) (string, bool) {
-			if key == model.HostLabel {
-				return d.Host, true
-			}
-			return d.Label(key)
-		}
-		if parsed.Match(label) {
+		if d.IsPart() && !d.Absent && parsed.Match(d.Label) {
 			ids = append(ids, d.ID)
 		}
 	}
