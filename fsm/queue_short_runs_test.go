@@ -60,7 +60,8 @@ func TestAJobWithoutALimitGetsAShortGPUOnlyIfItCouldNeverRunElsewhere(t *testing
 		t.Run(name, func(t *testing.T) {
 			l, s := shortLog(t, featureLevel), limitedTo(1, 0)
 			c.prepare(l, &s)
-			if j := l.queued(s); c.starts {
+			j := l.queued(s)
+			if c.starts {
 				l.wantOn(j, "a:short")
 			} else {
 				l.wantWaitReason(j, WaitShortJobsOnly, "a:short")
