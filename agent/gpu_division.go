@@ -23,14 +23,18 @@ func (a *agent) partNames() (names []string) {
 	return names
 }
 
-// partsFor returns the parts on which the job of an order may start. A part of an earlier division
-// gets no new lease, but commands can still run inside its last job, and its files can be copied.
+// partsFor returns the parts on which the job of an order may start. They include those of an
+// earlier division, because the leader may have placed the job before the agent restarted. A GPU
+// that now has hooks gets no new lease on a part, which would skip them.
 func (a *agent) partsFor(start *wire.StartJob) []string {
-	if start == nil || (start.Hold == 0 && start.Kind != model.KindCopy) {
-		return a.partNames()
+	if start == nil {
+		return nil
 	}
+	newLease := start.Hold == 0 && start.Kind != model.KindCopy
 	return slices.DeleteFunc(orders.NamesOf(orders.UserDevices(start)), func(name string) bool {
-		return !slices.Contains(a.deviceNames(), a.config.Card(name))
+		card := a.config.Card(name)
+		skipsHooks := newLease && a.hooks[card] != nil
+		return skipsHooks || !slices.Contains(a.deviceNames(), card)
 	})
 }
 

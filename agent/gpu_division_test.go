@@ -82,12 +82,25 @@ func TestAnotherDivisionWaitsForTheJobsOfTheEarlierOne(t *testing.T) {
 	for i, tt := range []struct {
 		device string
 		want   model.EndKind
-	}{{"gpu1-2of4", model.EndStartFailed}, {"gpu1-2of2", model.EndExited}, {"gpu1", model.EndExited}} {
+	}{{"gpu9-2of4", model.EndStartFailed}, {"gpu1-2of4", model.EndExited}, {"gpu1-2of2", model.EndExited}, {"gpu1", model.EndExited}} {
 		n := uint64(4 + i)
 		a.Order(t.Context(), on(tt.device, n, n, "true"))
 		if o := a.awaitOutcome(t, key{n, n}); o.End != tt.want {
 			t.Errorf("%s: %+v, want end %v", tt.device, o, tt.want)
 		}
+	}
+}
+
+func TestAJobOnAnEarlierPartDoesNotSkipNewHooks(t *testing.T) {
+	c := testConfig(dataDir(t), newControl(t))
+	c.Devices = devicesNamed("gpu0")
+	c.Devices[0].Hooks.OnAcquire = "/bin/true"
+	a := newGPUAgent(t, c, nil)
+	o := order(wire.OrderStart, 1, 1, "true")
+	o.Start.Devices = []string{"box:gpu0-1of2"}
+	a.Order(t.Context(), o)
+	if got := a.awaitOutcome(t, key{1, 1}); got.End != model.EndStartFailed {
+		t.Errorf("%+v, want a failed start", got)
 	}
 }
 
