@@ -53,6 +53,9 @@ func dividedCluster(t *testing.T, wholeGiB int64) (*app, *client.Client) {
 		}
 		refuse(w, http.StatusBadRequest, failure.CodeNoMatch, "only parts match; add --vram")
 	})
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { // the client would retry a plain 404
+		refuse(w, http.StatusBadRequest, wire.CodeBadRequest, "the test does not serve this")
+	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
 	c, err := client.New(client.Options{Controllers: []string{server.URL}, Token: "token"})
