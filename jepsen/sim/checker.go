@@ -138,7 +138,8 @@ func (x *checker) tree(h *host, t *job, id string) {
 	d, j := x.last.Device(id), x.last.Job(t.key.Job)
 	ended := j == nil || j.State.Terminal()
 	switch {
-	case d == nil && x.gone[id]: // an operator has retired it; no job can use it
+	case d == nil && x.gone[id]: // an operator has retired it, or divided its GPU differently
+		x.otherDivisions(t, id)
 	case d == nil:
 		x.w.fail("law 1: %d/%d runs on %s, which does not exist", t.key.Job, t.key.Lease, id)
 	case ended && (d.Lease == t.key.Lease || j != nil && j.Hold != 0) && (h.session == nil || x.w.now-h.session.since < time.Minute):
@@ -148,6 +149,7 @@ func (x *checker) tree(h *host, t *job, id string) {
 	case (ended || d.Lease != t.key.Lease) && d.State != model.DeviceUnhealthy:
 		x.w.fail("law 1: %d/%d runs on %s, but the table has %s %s lease %d", t.key.Job, t.key.Lease, id, d.State, d.Reason, d.Lease)
 	case ended || d.Lease != t.key.Lease || j.MaxRuntimeS == 0 || t.phase == wire.PhaseEnded: // the kill failed
+		x.otherDivisions(t, id)
 	case x.w.now-t.started > time.Duration(j.MaxRuntimeS+1)*time.Second:
 		x.w.fail("law 1: %d/%d has run for %v on %s, past the limit of %d s", t.key.Job, t.key.Lease, x.w.now-t.started, id, j.MaxRuntimeS)
 	}
@@ -161,6 +163,12 @@ func (x *checker) spawned(h *host, t *job) {
 		x.w.count("copy started")
 	}
 	for _, device := range t.devices {
+		isNeighbor := func(j *job) bool {
+			return j.alive && len(j.devices) == 1 && sameGPU(j.devices[0], device) && !j.uses(device)
+		}
+		if slices.ContainsFunc(h.jobs, isNeighbor) {
+			x.w.count("process started beside a neighbor")
+		}
 		for _, other := range h.alive(device) {
 			if other.key.Lease != t.key.Lease {
 				x.w.fail("law 1: %d/%d starts on %s:%s beside %d/%d", t.key.Job, t.key.Lease, h.name, device, other.key.Job, other.key.Lease)
@@ -462,12 +470,21 @@ func (w *World) hostRow(h *host) {
 	if a := v.Agent(h.name); a == nil || a.Instance != h.instance() || a.Silent {
 		w.fail("%s is running, but the table has its agent as %+v", h.instance(), a)
 	}
+	var devices []model.DeviceSpec
 	for _, d := range h.devices {
-		row := v.Device(model.DeviceID(h.name, d.Name))
-		if row == nil || d.Name == h.leftOut {
-			continue // retired, and not registered since
+		if d.Name != h.leftOut {
+			w.finalDivision(h, d.Name)
+			devices = append(append(devices, d), h.partsOf(d)...)
 		}
-		declared := slices.DeleteFunc(slices.Clone(row.Declared), func(l model.Label) bool { return l.Key == model.ProtocolLabel })
+	}
+	for _, d := range devices {
+		row := v.Device(model.DeviceID(h.name, d.Name))
+		if row == nil {
+			continue // retired and not registered since, or known under other names
+		}
+		declared := slices.DeleteFunc(slices.Clone(row.Declared), func(l model.Label) bool {
+			return l.Key == model.ProtocolLabel || l.Key == model.PartLabel
+		})
 		if !sameLabels(declared, d.Declared) || !sameLabels(row.Detected, d.Detected) {
 			w.fail("%s has labels %v and %v in the table, its host reported %v and %v", row.ID, row.Declared, row.Detected, d.Declared, d.Detected)
 		}

@@ -249,6 +249,7 @@ func (c *clients) someSpec(device string) model.JobSpec {
 	c.addEndOptions(&s)
 	c.addResults(&s)
 	c.addSecret(&s)
+	c.addVRAM(&s)
 	return s
 }
 
@@ -458,7 +459,7 @@ func (o *operator) handleDevice(e *epoch, h *host, d *model.Device) {
 		return
 	}
 	starts := slices.ContainsFunc(h.jobs, func(j *job) bool {
-		return j.known && slices.Contains(j.devices, d.Name) && j.phase == wire.PhaseStarting
+		return j.known && j.uses(d.Name) && j.phase == wire.PhaseStarting
 	})
 	switch {
 	case h.gone || starts || d.Lease != 0:

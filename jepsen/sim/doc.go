@@ -19,6 +19,6 @@
 //
 // Start with Run in sim.go, then checker.go and step.go for the laws, with arrays.go, after.go,
 // turns.go, returns.go, keep.go and the files that end in _check.go; node.go and leader.go replace
-// raftnode and controller, session.go the connections, and host.go, stops.go, directories.go and
-// served.go the agent.
+// raftnode and controller, session.go the connections, and host.go, stops.go, directories.go,
+// served.go and parts.go the agent.
 package sim

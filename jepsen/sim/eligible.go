@@ -20,7 +20,7 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 	}
 	healthy := func(e *model.Device) bool {
 		working := e.State == model.DeviceReady || e.State == model.DeviceBusy
-		inService := working && !e.Absent && e.Drain == nil && e.Suspect == ""
+		inService := working && !e.Absent && e.BlockedBy == "" && e.Drain == nil && e.Suspect == ""
 		return inService && x.mayUse(v, j, e) && !x.shunned(v, j, e)
 	}
 	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
@@ -66,7 +66,11 @@ func (x *checker) skipsAsShort(v *fsm.View, j *model.Job, d *model.Device) bool 
 			hosts = append(hosts, e.Host)
 		}
 	}
-	return x.rules.fitsAlone(j, hosts)
+	skips := x.rules.fitsAlone(j, hosts)
+	if skips {
+		x.w.count("short GPU skipped")
+	}
+	return skips
 }
 
 // shortens reports whether a job would inherit a shorter time limit from d than from these devices.

@@ -53,7 +53,7 @@ func (w *World) injectFaults(steps int) {
 		{3, func() { w.Run(w.between(20*time.Second, 120*time.Second)) }},
 	}
 	var weighted []func()
-	for _, k := range slices.Concat(kinds, w.resultFaults(), w.refusalFaults(), w.servedFaults(), w.groupFaults(), w.yieldFaults()) {
+	for _, k := range slices.Concat(kinds, w.resultFaults(), w.refusalFaults(), w.servedFaults(), w.groupFaults(), w.yieldFaults(), w.partFaults()) {
 		weighted = append(weighted, slices.Repeat([]func(){k.do}, k.weight)...)
 	}
 	w.clients.setStopTimes()
@@ -174,7 +174,7 @@ func (w *World) fault() {
 	}
 	h := w.anyHost()
 	if w.rng.IntN(2) == 0 {
-		h.faults = append(h.faults, oneOf(w, h.devices...).Name)
+		h.faults = append(h.faults, h.namesOf(oneOf(w, h.devices...).Name)...)
 		return
 	}
 	w.clients.send(&command.DeviceFault{Device: h.anyDevice(), Detail: "overheated"})

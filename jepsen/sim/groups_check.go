@@ -128,7 +128,11 @@ func (s *step) groups() {
 	s.needlessWaits()
 	for i, c := range s.commands {
 		if b, ok := c.Body.(*command.JobEnqueue); ok && len(b.Jobs) == 1 && len(s.commands) == 1 {
-			s.submitted(&model.Job{JobSpec: b.Jobs[0], Identity: c.Request.Scope}, s.results[i])
+			j := &model.Job{JobSpec: b.Jobs[0], Identity: c.Request.Scope}
+			if j.VRAMBytes != 0 {
+				j.SelectHosts()
+			}
+			s.submitted(j, s.results[i])
 		}
 	}
 }

@@ -29,11 +29,12 @@ type host struct {
 	container bool
 
 	devices []model.DeviceSpec
-	leftOut string        // a device that the current configuration omits, or ""
-	sheet   string        // its usage sheet
-	faults  []string      // devices with a fault that no leader has acked
-	frozen  time.Duration // disk writes block until then
-	stuck   []func()      // work that waits for the disk, in order
+	parts   map[string]int // by device; less than 2: it is whole
+	leftOut string         // a device that the current configuration omits, or ""
+	sheet   string         // its usage sheet
+	faults  []string       // devices with a fault that no leader has acked
+	frozen  time.Duration  // disk writes block until then
+	stuck   []func()       // work that waits for the disk, in order
 	// retiredAlive: an operator has retired the host while its jobs may still run, because its
 	// agent still supervises them.
 	retiredAlive bool
@@ -85,11 +86,14 @@ type job struct {
 func newHost(w *World, i int) *host {
 	h := &host{
 		w: w, name: fmt.Sprintf("h%d", i+1), rack: fmt.Sprintf("r%d", i%2+1),
-		cutIn: map[*node]time.Duration{}, cutOut: map[*node]time.Duration{},
+		cutIn: map[*node]time.Duration{}, cutOut: map[*node]time.Duration{}, parts: map[string]int{},
 		manual: w.rng.IntN(6) == 0, container: w.rng.IntN(4) == 0,
 	}
 	for range 1 + w.rng.IntN(3) {
 		h.addDevice()
+	}
+	if w.options.parts {
+		h.divide(h.devices[0].Name)
 	}
 	if w.followsResults() {
 		w.rng.IntN(6) // unused, but recorded seeds depend on the sequence of numbers
@@ -97,7 +101,9 @@ func newHost(w *World, i int) *host {
 	return h
 }
 
-func (h *host) anyDevice() string { return model.DeviceID(h.name, oneOf(h.w, h.devices...).Name) }
+func (h *host) anyDevice() string {
+	return model.DeviceID(h.name, h.anyName(oneOf(h.w, h.devices...).Name))
+}
 
 func (h *host) boot() {
 	h.boots++
@@ -260,9 +266,12 @@ func (h *host) hello() wire.Hello {
 		if d.KeepDetected {
 			d.Detected = nil // no probe has succeeded yet
 		}
-		hello.Passed = append(hello.Passed, h.passed(d.Name)...)
+		for _, name := range h.namesOf(d.Name) {
+			hello.Passed = append(hello.Passed, h.passed(name)...)
+		}
 		if d.Name != h.leftOut {
 			hello.Devices = append(hello.Devices, d)
+			hello.Parts = append(hello.Parts, h.partsOf(d)...)
 		}
 	}
 	hello.Proof.Isolated = h.container
@@ -274,8 +283,13 @@ func (h *host) hello() wire.Hello {
 	return hello
 }
 
+// alive returns the jobs whose processes can use the memory of a device.
 func (h *host) alive(device string) []*job {
-	return filter(h.jobs, func(j *job) bool { return j.alive && slices.Contains(j.devices, device) })
+	return filter(h.jobs, func(j *job) bool { return j.alive && j.uses(device) })
+}
+
+func (j *job) uses(device string) bool {
+	return slices.ContainsFunc(j.devices, func(own string) bool { return sharesMemory(own, device) })
 }
 
 // reports lists the supervised jobs and the ended jobs that are not acked.
@@ -462,7 +476,9 @@ func (h *host) facts() wire.Facts {
 			continue
 		}
 		if !d.KeepDetected {
-			f.Labels = append(f.Labels, model.DeviceLabels{Name: d.Name, Labels: d.Detected})
+			for _, name := range h.namesOf(d.Name) {
+				f.Labels = append(f.Labels, model.DeviceLabels{Name: name, Labels: d.Detected})
+			}
 		}
 		f.Sheets = append(f.Sheets, model.SheetText{Name: d.Name})
 	}
@@ -557,7 +573,7 @@ func (h *host) decide(o wire.Order, j *job) orders.Decision {
 	host := orders.Host{Name: h.name, Fence: h.fence}
 	for _, d := range h.devices {
 		if d.Name != h.leftOut {
-			host.Devices = append(host.Devices, d.Name)
+			host.Devices = append(host.Devices, acceptedNames(d.Name)...)
 		}
 	}
 	for _, each := range h.jobs {

@@ -22,7 +22,7 @@ func (h *host) leaveMemory(j *job, o *model.Outcome) {
 
 // passed returns the checks that pass on a device.
 func (h *host) passed(device string) []model.PassedCheck {
-	if h.w.now < h.cleanAt[device] {
+	if h.w.now < h.cleanFrom(device) {
 		return nil
 	}
 	return []model.PassedCheck{{Device: device, Check: model.CheckLeftovers}}

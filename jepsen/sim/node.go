@@ -44,6 +44,9 @@ func newNode(w *World, i int) *node {
 	if w.options.served {
 		n.knows++
 	}
+	if w.options.parts {
+		n.knows = command.LevelParts - 1 // until World.upgrade
+	}
 	if w.newCluster() {
 		n.knows = w.topLevel()
 	}

@@ -228,7 +228,7 @@ func (s *step) victim(j *model.Job) {
 // process returns what the host of a job has of its present attempt, or nil.
 func (x *checker) process(j *model.Job) *job {
 	for _, h := range x.w.hosts {
-		for _, p := range h.jobs {
+		for _, p := range slices.Backward(h.jobs) { // an agent that stopped before the start gets the order again
 			if p.key == (model.JobRef{Job: j.Number, Lease: j.Lease}) {
 				return p
 			}

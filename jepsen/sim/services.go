@@ -36,11 +36,13 @@ func (c *clients) useServices() {
 	switch s, n := v.Service(who.Name), c.w.rng.IntN(20); {
 	case v.FeatureLevel() < command.LevelServices:
 	case s == nil || n == 0 || (n > 16 && s.State == model.ServiceReady):
-		c.send(&command.ServiceSet{Identity: who.Identity, Spec: model.JobSpec{
+		spec := model.JobSpec{
 			Command: []string{oneOf(c.w, "work", endless, endless)}, Submitter: who.By, Selector: "vram>=16G", Priority: model.MaxPriority,
 			MaxRuntimeS: oneOf[int64](c.w, 0, 0, 90),
 			Serves:      &model.Serves{Service: who.Name, YieldAfterMS: oneOf(c.w, 0, yieldAfter.Milliseconds())},
-		}})
+		}
+		c.addVRAM(&spec)
+		c.send(&command.ServiceSet{Identity: who.Identity, Spec: spec})
 	case n == 1:
 		c.send(&command.ServiceStop{ServiceRef: who})
 	case n == 2 && s.State == model.ServiceReady:

@@ -30,6 +30,7 @@ type Options struct {
 	yielding bool // stoppable work is often in the way of other jobs; needs groups
 	latest   bool // the controllers reach the highest level with each seed; needs served
 	crashes  bool // the only load is long trainings; needs served
+	parts    bool // the operator divides GPUs, and jobs share them; needs latest
 }
 
 // Counts contains how often each fault and each effect occurred. A command counts under its kind
@@ -109,6 +110,7 @@ func Run(o Options) (counts Counts, err error) {
 }
 
 func newWorld(o Options) *World {
+	o.groups = o.groups || (o.parts && o.Seed%5 == 0)
 	w := &World{options: o, rng: rand.New(rand.NewPCG(o.Seed, 0x5eed)), counts: Counts{}, bundles: map[string]*bundle{}}
 	w.log = &raftLog{w: w}
 	w.checker = newChecker(w)

@@ -39,6 +39,7 @@ func (s *step) check() {
 	s.recordArrays()
 	s.recordStops()
 	s.recordRules()
+	s.parts()
 	s.jobs()
 	s.groups()
 	s.work()
@@ -237,6 +238,9 @@ func (s *step) newJob(j *model.Job) {
 	if j.State.Terminal() && len(j.SecretValues()) == 0 {
 		spec.Env = spec.PlainEnv()
 	}
+	if hold := s.now.Job(j.Hold); hold != nil && spec.VRAMBytes == 0 {
+		spec.VRAMBytes = hold.VRAMBytes
+	}
 	if spec.HostProtocol() != 0 {
 		spec.SelectHosts()
 	}
@@ -334,7 +338,7 @@ func (s *step) endingJob(was, is *model.Job) {
 	s.notKept(is)
 	if was.Number != 0 && was.State == model.JobQueued && is.State == model.JobKilled && is.Origin == model.OriginDevice && is.HeldAfter == 0 && is.Takeover == nil {
 		s.w.count("queued job ended with its device")
-		if !slices.ContainsFunc(was.PinnedDevices(), func(id string) bool { d := s.old.Device(id); return d != nil && s.retired(d) }) {
+		if !slices.ContainsFunc(was.PinnedDevices(), func(id string) bool { d := s.old.Device(id); return d != nil && (s.retired(d) || s.superseded(d)) }) {
 			s.fail("queued job %d ends (%s), but no operator retired its device", is.Number, is.EndReason)
 		}
 	}
@@ -363,7 +367,7 @@ func (s *step) lostJob(is *model.Job) {
 	// A registration ends only leases that its host has started.
 	lease := s.old.Lease(is.Lease)
 	registered := func(r *command.AgentRegister) bool {
-		return r.Host == is.Host && (lease == nil || lease.Begun || slices.ContainsFunc(r.Devices, func(d model.DeviceSpec) bool {
+		return r.Host == is.Host && (lease == nil || lease.Begun || slices.ContainsFunc(slices.Concat(r.Devices, r.Parts), func(d model.DeviceSpec) bool {
 			return slices.Contains(is.Devices, model.DeviceID(r.Host, d.Name)) && d.Begun >= is.Lease
 		}))
 	}
@@ -472,17 +476,22 @@ func (s *step) devices() {
 		if is := s.now.Device(f.Device); is != nil && !s.confirmed(is) && (is.State != model.DeviceUnhealthy || is.Reason < model.ReasonFault) {
 			s.fail("law 7: %s was reported as faulty and is %s for %s", is.ID, is.State, is.Reason)
 		}
+		s.sharedFault(f)
 	}
 }
 
-// retirements checks that a device leaves the table only when an operator retires it and it has no
-// live lease, and that no job stays queued for it.
+// retirements checks that a device leaves the table only without a live lease, when an operator
+// retires it or divides its GPU differently, and that no job stays queued for it.
 func (s *step) retirements() {
 	for _, was := range s.old.Devices() {
 		if s.now.Device(was.ID) != nil {
 			continue
 		}
-		if !s.retired(was) {
+		switch {
+		case s.retired(was):
+		case s.superseded(was):
+			s.passedOn(was)
+		default:
 			s.fail("%s is missing and no operator retired it", was.ID)
 		}
 		if was.Lease != 0 && s.now.Lease(was.Lease) != nil {
@@ -505,6 +514,9 @@ func (s *step) quarantined(was, is *model.Device) {
 	if was.State == model.DeviceUnhealthy && !moreSevere && !s.confirmed(was) {
 		s.fail("law 7: %s was in quarantine for %s, and now for %s", is.ID, was.Reason, is.Reason)
 	}
+	if s.takesOverQuarantine(is) {
+		return
+	}
 	evidence := false
 	switch is.Reason {
 	case model.ReasonWorkerLost:
@@ -520,7 +532,7 @@ func (s *step) quarantined(was, is *model.Device) {
 		evidence = has(s, func(r *command.AgentRegister) bool { return r.Host == is.Host }) ||
 			has(s, func(b *command.JobFinish) bool { return b.Host == is.Host && b.End == model.EndSupervisorDied })
 	case model.ReasonFault:
-		evidence = has(s, func(b *command.DeviceFault) bool { return b.Device == is.ID }) ||
+		evidence = has(s, func(b *command.DeviceFault) bool { return sameGPU(b.Device, is.ID) }) ||
 			has(s, func(b *command.JobFinish) bool { return b.Host == is.Host && len(b.Faults) > 0 })
 	}
 	if !evidence {
@@ -569,12 +581,12 @@ func (s *step) proven(host string) bool {
 
 // retired reports whether the entry retires a device or its host.
 func (s *step) retired(d *model.Device) bool {
-	return has(s, func(r *command.DeviceRetire) bool { return r.Device == d.ID || r.Host == d.Host })
+	return has(s, func(r *command.DeviceRetire) bool { return names(r.Device, d) || r.Host == d.Host })
 }
 
 // confirmed reports whether an operator confirms in this entry that a device is free.
 func (s *step) confirmed(d *model.Device) bool {
-	return s.retired(d) || has(s, func(c *command.DeviceClear) bool { return c.Device == d.ID })
+	return s.retired(d) || has(s, func(c *command.DeviceClear) bool { return names(c.Device, d) })
 }
 
 func (s *step) sets() bool { return len(all[command.ConfigSet](s)) > 0 }
