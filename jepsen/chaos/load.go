@@ -24,6 +24,7 @@ import (
 	"rcd/client"
 	"rcd/internal/pki"
 	"rcd/jepsen/e2e"
+	"rcd/jepsen/faults"
 	"rcd/jepsen/history"
 	"rcd/model"
 	"rcd/wire"
@@ -43,6 +44,8 @@ type load struct {
 	wait  sync.WaitGroup
 	done  []atomic.Int64 // completed operations of each task
 	reads atomic.Int64
+
+	divided *faults.Divided // nil in a scenario
 
 	mu   sync.Mutex // guards h
 	h    history.History
@@ -76,6 +79,7 @@ var tasks = []task{
 	{"setup", 1, (*load).setup},
 	{"mirror", 1, (*load).mirror},
 	{"volume", 2, (*load).volume},
+	{"part", 2, (*load).part},
 }
 
 // user is one client.
@@ -106,9 +110,9 @@ const limited = "eve"
 
 func (u *user) mark() string { return fmt.Sprintf("m-%d-%d", u.number, u.round) }
 
-func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (*load, error) {
+func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, divided *faults.Divided, o options) (*load, error) {
 	l := &load{c: c, nodes: slices.Clone(c.Nodes), rc: bin.RC, env: append(c.Env(e2e.AdminToken), secretName+"="+secret), locks: c.SharedDir(), start: time.Now(), ctx: ctx, stop: make(chan struct{}), done: make([]atomic.Int64, len(tasks)), name: map[string]string{}}
-	l.h.Began = l.start
+	l.h.Began, l.divided = l.start, divided
 	l.h.Seed, l.h.Quotas, l.log = o.Seed, map[string]int{limited: 1}, o.Log
 	if err := cmp.Or(os.WriteFile(filepath.Join(l.locks, "job.sh"), []byte(batchScript), 0o644), l.linkTools()); err != nil {
 		return nil, err
@@ -123,6 +127,9 @@ func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (
 	}
 	for _, d := range first.Devices {
 		l.h.Devices = append(l.h.Devices, d.ID)
+	}
+	if divided != nil {
+		l.h.Devices = slices.Compact(slices.Sorted(slices.Values(append(l.h.Devices, dividedDevices()...))))
 	}
 	for _, n := range c.Nodes {
 		l.h.Nodes = append(l.h.Nodes, n.ID)
@@ -273,14 +280,14 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 		}
 	}
 	for _, d := range s.Devices {
-		open := d.Drain == nil && !d.NotDeclared && d.Suspect == "" && !d.AwaitsRanks && claimed[d.Device.ID] == ""
+		open := d.Drain == nil && !d.NotDeclared && d.BlockedBy == "" && d.Suspect == "" && !d.AwaitsRanks && claimed[d.Device.ID] == ""
 		r.Devices = append(r.Devices, history.Device{
 			ID: l.intern(d.Device.ID), State: l.intern(d.Device.State), Quarantine: l.intern(d.QuarantineCategory), Job: l.intern(d.JobID), Lease: leases[d.JobID],
 			User: l.intern(d.Holder), Count: counts[d.JobID], Reserved: l.intern(d.ReservedFor), Suspect: l.intern(d.Suspect),
 			Usable:      d.Device.State == "ready" && d.JobID == "" && open,
 			Claimable:   d.Device.State == "busy" && preemptible[d.JobID] && open,
 			Preemptible: preemptible[d.JobID], Claimed: claimed[d.Device.ID],
-			Yields: yields[d.JobID], Unlimited: unlimited[d.JobID] && open,
+			Yields: yields[d.JobID], Unlimited: unlimited[d.JobID] && open, BlockedBy: l.intern(d.BlockedBy),
 		})
 	}
 	for _, j := range s.Queued {
@@ -289,7 +296,7 @@ func (l *load) readOnce(n *e2e.Node) (r history.Read, ok bool) {
 		}
 		r.Waiting = append(r.Waiting, history.Waiting{
 			Directory: j.Bundle != nil || len(j.Results)+len(j.From) > 0, Refused: len(j.RefusedBy) > 0, Fetches: j.Work != nil && j.Work.FetchFrom != "",
-			Job: l.intern(j.ID), Device: l.intern(j.DeviceID), User: l.intern(j.Submitter), Count: j.Count, Hosts: j.Hosts,
+			Job: l.intern(j.ID), Device: l.intern(j.DeviceID), User: l.intern(j.Submitter), Count: j.Count, Hosts: j.Hosts, Shares: j.VRAMBytes != 0 && j.DeviceID == "",
 			Preemptible: j.Preemptible, Claims: len(j.Claim) > 0 || len(j.Gates) > 0 || j.Work != nil && j.Work.BoundTo != "", Kept: j.HeldAfter != "" || j.TakesOver != "",
 		})
 	}
@@ -316,7 +323,7 @@ func leaseNumber(id string) uint64 {
 func (l *load) hold(u *user) bool {
 	devices, who := l.devices(), u.submitter()
 	device := devices[u.rand.IntN(len(devices))]
-	if strings.HasPrefix(device, groupHost+":") {
+	if strings.HasPrefix(device, groupHost+":") || slices.Contains(dividedDevices(), device) {
 		return false
 	}
 	// Each rejected request stays in the lease table as a finished job. With too many of them, the
@@ -434,6 +441,10 @@ func (l *load) submit(u *user, kind string, o client.SubmitOptions, exit int) (i
 	s := history.Submit{Client: u.number, Mark: u.mark(), Kind: kind, Exit: exit, Killed: kind == "hold", Call: l.now()}
 	s.Preemptible, s.Requeue, s.Keep = o.Preemptible, o.Requeue, o.Keep > 0
 	s.Retries, s.After = o.Retries, u.jobsOf(o.After)
+	s.Shares = o.VRAMBytes != 0
+	if history.IsPart(o.DeviceID) {
+		s.Part = o.DeviceID
+	}
 	if sources := u.jobsOf(o.From); len(sources) == 1 {
 		s.From = sources[0]
 	} else {
@@ -470,7 +481,10 @@ func (l *load) submit(u *user, kind string, o client.SubmitOptions, exit int) (i
 		return "", false
 	}
 	l.record(func(h *history.History) { h.Submits = append(h.Submits, s) })
-	if refusal, ok := errors.AsType[*client.APIError](err); id == "" && (!ok || refusal.Code != wire.CodeSourceGone) { // with its host
+	refusal, refused := errors.AsType[*client.APIError](err)
+	sourceGone := refused && refusal.Code == wire.CodeSourceGone // with its host
+	partGone := refused && refusal.Code == "unknown_device" && s.Part != ""
+	if id == "" && !sourceGone && !partGone {
 		l.unlessEnded("submit of "+s.Mark, err)
 	}
 	return id, id != ""

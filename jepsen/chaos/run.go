@@ -111,6 +111,10 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	if o.usesGroup() {
 		c.AddHost(groupHost, 2*(hosts+1))
 	}
+	var divided *faults.Divided
+	if o.Scenario == nil {
+		divided = addDividedGPU(c, t, 2*len(c.Hosts))
+	}
 	settings := map[string]int64{
 		"holdoff_ms":       10_000, // the shortest one
 		"preempt_after_ms": preemptAfter.Milliseconds(),
@@ -134,7 +138,7 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	c.MustRC("quota", "set", limited, "--devices", "1")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	l, err := newLoad(ctx, bin, c, o)
+	l, err := newLoad(ctx, bin, c, divided, o)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +157,7 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 		}
 	}()
 
-	target := &faults.Target{Cluster: c, T: t, Rand: rand.New(rand.NewPCG(o.Seed, 1)), Disks: disks}
+	target := &faults.Target{Cluster: c, T: t, Rand: rand.New(rand.NewPCG(o.Seed, 1)), Disks: disks, Divided: divided}
 	if distant {
 		target.RoundTrip = e2e.DistantRoundTrip
 	}
@@ -263,6 +267,9 @@ func (l *load) injectFaults(t *faults.Target, o options) {
 		length := time.Second + time.Duration(t.Rand.IntN(7000))*time.Millisecond
 		if left := o.Time - time.Since(begin); left > 0 {
 			length = min(length, max(left, time.Second))
+		}
+		if fault.Name != faults.Divide.Name && slices.ContainsFunc(o.Faults, func(f faults.Fault) bool { return f.Name == faults.Divide.Name }) {
+			l.inject(t, faults.Divide, 0) // so that each fault meets the jobs of two divisions
 		}
 		injected++
 		resumeUpload := l.beginUpload(injected)
@@ -377,7 +384,7 @@ func (l *load) final() (err error) {
 
 // collect adds the final state of the cluster to the history, and stops the controllers.
 func (l *load) collect(t *program, bin e2e.Binaries) error {
-	l.c.WaitReady(len(l.h.Devices))
+	l.c.WaitReady(l.presentDevices())
 	if err := l.final(); err != nil {
 		return err
 	}
@@ -439,7 +446,7 @@ func (l *load) restore() error {
 	file := filepath.Join(l.c.Dir, "backup")
 	l.c.MustRC("raft", "snapshot", "save", file)
 	l.c.MustRC("raft", "snapshot", "restore", file, "--yes")
-	l.c.WaitReady(len(l.h.Devices))
+	l.c.WaitReady(l.presentDevices())
 	err := l.final()
 	if !reflect.DeepEqual(before, l.h.Jobs) {
 		l.problem(fmt.Sprintf("after the restore of a backup, there are other jobs: %d before, %d now", len(before), len(l.h.Jobs)))

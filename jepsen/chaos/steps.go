@@ -28,6 +28,9 @@ func (l *load) array(u *user) bool {
 	case 1:
 		o.Selector, o.NoGPU = "", true
 	}
+	if !o.NoGPU && u.rand.IntN(2) == 0 {
+		o.VRAMBytes = smallVRAM
+	}
 	each := wire.Axis{Name: "n"}
 	for n := range size {
 		each.Values = append(each.Values, strconv.Itoa(n))
@@ -44,7 +47,7 @@ func (l *load) array(u *user) bool {
 		id := model.JobID(first + uint64(n))
 		u.members = append(u.members, id)
 		s := history.Submit{Client: u.number, Mark: fmt.Sprint(u.mark(), ".", n), Kind: "member", Call: call, Return: l.now(),
-			IDs: []string{id}, Preemptible: o.Preemptible, Retries: o.Retries}
+			IDs: []string{id}, Preemptible: o.Preemptible, Retries: o.Retries, Shares: o.VRAMBytes != 0}
 		l.record(func(h *history.History) { h.Submits = append(h.Submits, s) })
 	}
 

@@ -35,8 +35,12 @@ type volumeProject struct {
 func (p volumeProject) sample() string { return filepath.Base(p.dir) + "\n" }
 
 // skips reports whether a run has no clients for a task. Volumes require separate host file systems,
-// or else they would be created in the tester's own home directory. No defect scenario needs them.
+// or else they would be created in the tester's own home directory. No defect scenario needs them,
+// or the parts of a GPU.
 func (l *load) skips(t task, o options) bool {
+	if t.name == "part" {
+		return l.divided == nil
+	}
 	return t.name == "volume" && (o.Scenario != nil || !l.c.Separate())
 }
 

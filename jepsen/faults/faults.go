@@ -30,6 +30,8 @@ type Target struct {
 	Disks map[string]*loopfs.FS
 	// SmallHost is the agent of a host whose disk can be filled, or nil.
 	SmallHost *e2e.Proc
+	// Divided is the GPU for the fault Divide, or nil.
+	Divided *Divided
 	// RoundTrip is the longest round trip between two controllers without a fault.
 	RoundTrip time.Duration
 	// Severe gives the Slowdowns their longest delays instead of random ones.
@@ -105,6 +107,7 @@ var All = slices.Concat([]Fault{
 	{"clock", wrongClock},
 	{"kill-shim", killShim},
 	{"drain", drain},
+	Divide,
 	{"rotate-ca", rotateCA},
 	{"members", addMember},
 	{"wipe-follower", wipeFollower},
@@ -423,6 +426,9 @@ func (f Fault) Possible(t *Target) bool {
 	}
 	if slices.ContainsFunc(Slowdowns, func(s Fault) bool { return s.Name == f.Name }) {
 		return len(t.Nodes) >= 3 // a write must succeed without the leader
+	}
+	if f.Name == Divide.Name {
+		return t.Divided != nil
 	}
 	if f.Name == fullHost {
 		return t.SmallHost != nil

@@ -261,6 +261,9 @@ func checkLosses(h *History) (found []Violation) {
 		if s.Result != nil && *s.Result != Unreachable {
 			until = s.Return
 		}
+		if h.lostItsPart(s, &j, until) {
+			continue
+		}
 		if !slices.ContainsFunc(h.Faults, func(f Fault) bool {
 			ends := f.canEnd(s.Call, until) || notStarted[j.Mark] && f.fillsDisk(s.Call, until) // running jobs continue on a full disk
 			noHostLeft := j.Refusals > 0 && j.Lease == 0 && f.DiskFull                          // docs/reference/attempts.md

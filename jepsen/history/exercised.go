@@ -80,8 +80,9 @@ func (h *History) ExercisedByKind() (common, rare []Count) {
 		{RestoredAttempts, len(h.Restored)},
 	}
 	commonVolumes, rareVolumes := h.volumeCounts()
-	common = append(common, commonVolumes...)
-	rare = slices.Concat(rare, rareVolumes, h.groupCounts())
+	commonParts, rareParts := h.partCounts()
+	common = append(append(common, commonVolumes...), commonParts)
+	rare = slices.Concat(rare, rareVolumes, h.groupCounts(), rareParts)
 	if n := count(h.OldOutputs, h.lostEarlierAttempt); n > 0 {
 		rare = append(rare, Count{"outputs that have since lost an earlier attempt with its host", n})
 	}

@@ -118,7 +118,9 @@ func (h *History) groupCounts() []Count {
 			}
 		}
 		for _, w := range r.Waiting {
-			open := func(d Device) bool { return (d.Usable || d.Claimable) && !slices.Contains(h.Group.Hosts, hostOf(d.ID)) }
+			open := func(d Device) bool {
+				return (d.Usable || d.Claimable) && w.mayShare(d.ID) && !slices.Contains(h.Group.Hosts, hostOf(d.ID))
+			}
 			if !w.Claims && h.atLimit(r, w) && slices.ContainsFunc(r.Devices, open) {
 				held[w.Job] = true
 			}

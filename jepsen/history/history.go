@@ -126,6 +126,9 @@ type Submit struct {
 	Preemptible bool `json:"preemptible,omitempty"`
 	Requeue     bool `json:"requeue,omitempty"`
 	Keep        bool `json:"keep,omitempty"`
+	// Shares: it states its GPU memory, so it may get a part of a GPU. Part is the part that it names.
+	Shares bool   `json:"shares,omitempty"`
+	Part   string `json:"part,omitempty"`
 	// From is the job with whose results it starts, after any end of that job.
 	From string `json:"from,omitempty"`
 	// Members are like From: the jobs of an array with whose results it starts.
@@ -177,6 +180,8 @@ type Device struct {
 	Count      int    `json:"count,omitempty"`    // devices that the job has requested on this host; 0 means 1
 	Reserved   string `json:"reserved,omitempty"` // the job for which it is reserved
 	Suspect    string `json:"suspect,omitempty"`  // why it is used last, or not for some time
+	// BlockedBy is the device of another division of its GPU whose lease it waits for.
+	BlockedBy string `json:"blocked_by,omitempty"`
 	// Usable: a job that waits for any device could start on it, unless it is reserved.
 	Usable bool `json:"usable,omitempty"`
 	// Claimable is Usable for an ordinary job that preempts the one on the device.
@@ -199,6 +204,7 @@ type Waiting struct {
 	Hosts  int    `json:"hosts,omitempty"` // 0 means 1
 
 	Preemptible bool `json:"preemptible,omitempty"`
+	Shares      bool `json:"shares,omitempty"` // see Submit
 	// Claims: it waits for the end of the leases on certain devices. Kept: they are those of a failed job.
 	Claims bool `json:"claims,omitempty"`
 	Kept   bool `json:"kept,omitempty"`
@@ -331,6 +337,8 @@ var Checkers = []struct {
 }{
 	{"leases and reads", checkLeases},
 	{"locks of devices", checkUses},
+	{"divisions of GPUs", checkDivisions},
+	{"jobs on parts", checkSharing},
 	{"submits", checkSubmits},
 	{"rejected submits", checkRejected},
 	{"processes of jobs", checkRuns},

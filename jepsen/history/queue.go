@@ -48,7 +48,7 @@ func (h *History) needlessWait(r Read) string {
 		free := r.where(func(d Device) bool {
 			open := d.Usable || d.Claimable && !w.Preemptible && !promised
 			allowed := d.Reserved == "" || d.Reserved == w.Job || w.Preemptible && startUnknown && !w.Fetches
-			if !h.mayGet(r, w, d) {
+			if !h.mayGet(r, w, d) || !w.mayShare(d.ID) {
 				return false
 			}
 			return open && allowed && (w.Device == "" || w.Device == d.ID) && !h.mayAvoid(r, w, hostOf(d.ID))
@@ -133,10 +133,10 @@ func checkRanks(h *History) (found []Violation) {
 func checkQuotas(h *History) []Violation {
 	above := h.leasesAboveQuota()
 	submitted := h.submitted()
-	lease, ordinary, host := map[string]uint64{}, map[uint64]bool{}, map[string]string{}
+	lease, ordinary, device := map[string]uint64{}, map[uint64]bool{}, map[string]string{}
 	for _, j := range h.Jobs {
 		if len(j.Devices) > 0 {
-			host[j.ID] = hostOf(j.Devices[0])
+			device[j.ID] = j.Devices[0]
 		}
 		s := submitted[j.ID]
 		lease[j.ID], ordinary[j.Lease] = j.Lease, s == nil || !s.Preemptible
@@ -166,7 +166,7 @@ func checkQuotas(h *History) []Violation {
 				continue
 			}
 			for _, w := range r.Waiting {
-				if w.Claims || h.mayAvoid(r, w, host[first.Job]) { // it does not compete for the device
+				if w.Claims || h.mayAvoid(r, w, hostOf(device[first.Job])) || !w.mayShare(device[first.Job]) { // it does not compete for the device
 					continue
 				}
 				if _, limited := h.Limits[w.User]; limited { // it may have been at its limit by then
