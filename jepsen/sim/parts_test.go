@@ -15,11 +15,11 @@ var withParts = Options{parts: true, latest: true, served: true, services: true}
 var expectedParts = map[int][]string{
 	2: {
 		"job with --vram on a part", "job with --vram on whole GPUs", "job on a part by name", "process started beside a neighbor",
-		"new part waits for a lease on a part", "device superseded",
+		"new part waits for a lease on a whole GPU", "device superseded",
 	},
 	12: {
 		"hold on a part", "member of an array on a part", "preemptible job on a part", "service on a part", "next attempt on a part",
-		"new part waits for a lease on a whole GPU", "new whole GPU waits for a lease on a part", "parts added when the level rose",
+		"new part waits for a lease on a part", "new whole GPU waits for a lease on a part", "parts added when the level rose",
 		"fault shared with another part", "fault passed on to another division", "short GPU skipped",
 	},
 }
