@@ -458,15 +458,18 @@ func (d *Devices) notice(text string) {
 }
 
 // UUID returns the UUID of the GPU, or of the MIG instance, of a device. It returns "" if the
-// device is not a GPU, or if the UUID is not known. A part has the UUID of its GPU.
+// device is not a GPU, or if the UUID is not known. A part has the UUID of its GPU, even after that
+// was renamed or removed from the configuration, so that the limit of a running job stays in force.
 func (d *Devices) UUID(device string) string {
-	device = d.cardName(device)
+	card, parts := d.Card(device)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.isDeclared(device) || d.Library == nil {
+	removed := !slices.ContainsFunc(d.declared, func(other Device) bool { return other.Name == card })
+	monitored := d.isDeclared(card) || (removed && parts > 1)
+	if !monitored || d.Library == nil {
 		return ""
 	}
-	return d.bound[device].UUID
+	return d.bound[card].UUID
 }
 
 // View describes a device as an agent would declare it.

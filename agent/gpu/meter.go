@@ -30,7 +30,7 @@ type meter struct {
 	Inside  bool            `cbor:"2,keyasint"` // it runs inside a hold or a job, whose figures include it
 	Used    model.Resources `cbor:"3,keyasint"`
 	Devices []string        `cbor:"4,keyasint"`
-	// Loose is state.loose just before the job, by device; missing: not known. It is never changed.
+	// Loose is tenancy.loose just before the job, by device; missing: not known. It is never changed.
 	Loose map[string]uint64 `cbor:"5,keyasint"`
 	// Shared is set once a job on another part of the GPU has been seen.
 	Shared bool `cbor:"6,keyasint,omitempty"`
@@ -70,7 +70,7 @@ func (h *Health) Adopt(job Job, devices []string, inside bool) {
 	}
 	h.meters[job].claimed = true
 	for _, device := range devices {
-		h.on(device) // it may be a part of an earlier division
+		h.on(device) // creates the tenancy that sampleDue looks for
 	}
 }
 
@@ -150,11 +150,13 @@ func (h *Health) meterMemory(t *tenancy, use probe.Use, seen map[int]owner) {
 func (h *Health) sampleDue(ctx context.Context, wait *sync.WaitGroup) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, device := range h.names {
-		s := h.of(device)
+	for _, s := range h.gpus {
 		var meters []*meter
+		var device string // any one with a job, because a read covers the whole GPU
 		for _, t := range s.tenancies {
-			meters = append(meters, h.measuring(t.name)...)
+			if found := h.measuring(t.name); len(found) > 0 {
+				meters, device = append(meters, found...), t.name
+			}
 		}
 		if len(meters) == 0 {
 			continue
@@ -174,7 +176,7 @@ func (h *Health) sampleDue(ctx context.Context, wait *sync.WaitGroup) {
 // sample reads a device, and adds its utilisation and clocks to the figures of its jobs. ReadSimulated reads
 // simulated devices.
 func (h *Health) sample(ctx context.Context, device string) {
-	h.readStates(ctx, []string{device})
+	h.readStates(ctx, []string{h.devices.cardName(device)})
 	h.readAll(ctx, []string{device}, false)
 	h.mu.Lock()
 	defer h.mu.Unlock()

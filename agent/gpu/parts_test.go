@@ -44,10 +44,13 @@ func onParts(t *testing.T, name string, test func(t *testing.T, b *dividedBench)
 }
 
 // divide replaces Health as a new agent with another number of parts does.
-func (b *dividedBench) divide(parts int) {
+func (b *dividedBench) divide(parts int) { b.configure("gpu0", parts) }
+
+// configure is divide with a name for the GPU.
+func (b *dividedBench) configure(name string, parts int) {
 	b.stop()
 	devices, err := New(Config{
-		Devices: []Device{{Name: "gpu0", Bind: "GPU-0", Parts: parts}}, DataDir: b.dir, Root: b.root, Library: b, Log: slog.New(slog.DiscardHandler),
+		Devices: []Device{{Name: name, Bind: "GPU-0", Parts: parts}}, DataDir: b.dir, Root: b.root, Library: b, Log: slog.New(slog.DiscardHandler),
 		Fault: func(device, _ string) error { b.with(func() { b.raised = append(b.raised, device) }); return nil },
 	})
 	if err == nil {
@@ -180,6 +183,15 @@ func TestOnlyTheJobThatOutgrowsItsPartIsKilled(t *testing.T) {
 			b.wantNoLabels("with the job")
 		})
 	}
+	onParts(t, "when the GPU has been renamed", func(t *testing.T, b *dividedBench) {
+		first, _ := b.run(partA, firstJob, limitMiB)
+		second, _ := b.run(partB, secondJob, limitMiB+1)
+		b.configure("shared", 4)
+		b.setUse(0, first, second)
+		if kills := b.killsAfter(3); len(kills) != 1 || kills[0].Job != secondJob {
+			t.Errorf("kills %+v, want only job 2", kills)
+		}
+	})
 	onParts(t, "not on the whole GPU", func(t *testing.T, b *dividedBench) {
 		p, _ := b.run("gpu0", firstJob, 24000)
 		b.setUse(0, p)
