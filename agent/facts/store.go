@@ -64,10 +64,10 @@ func New(devices []string, sources []Source, sheets func() string, log *slog.Log
 	return s
 }
 
-// part is one of so many parts of the device card.
+// part is a part of a divided GPU.
 type part struct {
 	name, card string
-	of         int
+	of         int // the number of the GPU's parts
 }
 
 // Divide adds the parts of a device, which get its labels. They have no usage sheets of their own.
@@ -216,6 +216,9 @@ func (s *Store) merged() map[string]map[string]string {
 		for _, source := range s.sources {
 			labels := s.inherited(source.labels, device)
 			maps.Copy(labels, source.labels[device])
+			if _, isSizedPart := set[model.WholeVRAMLabel]; isSizedPart {
+				delete(labels, "vram") // a part's limit follows the driver, so a probe must not promise more
+			}
 			keys := slices.Sorted(maps.Keys(labels))
 			if source.rank != nil && len(set)+len(keys) > maxLabels {
 				slices.SortStableFunc(keys, func(a, b string) int { return source.rank(device, a) - source.rank(device, b) })

@@ -199,3 +199,14 @@ func label(labels []model.KV, key string) string {
 	}
 	return labels[i].Value
 }
+
+// The limit of a part follows the driver. With a larger label, a job within its request would be killed.
+func TestAProbeCannotChangeTheSizeOfAPart(t *testing.T) {
+	driver := Source{Last: Labels{"gpu0": {"vram": "46068M"}}}
+	script := Source{Last: Labels{"gpu0": {"vram": "48G", "room": "7"}}}
+	s := New([]string{"gpu0"}, []Source{driver, script}, nil, nil, nil)
+	s.Divide("gpu0", model.PartNames("gpu0", 2))
+	if got := s.merged()["gpu0-1of2"]; got["vram"] != "21G" || got["room"] != "7" {
+		t.Errorf("a part has the labels %v, want vram 21G and room 7", got)
+	}
+}
