@@ -2,9 +2,14 @@ package agent
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"maps"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,10 +17,16 @@ import (
 	"testing"
 	"time"
 
+	"rcd/agent/container"
+	"rcd/agent/gpu"
 	"rcd/agent/probe"
 	"rcd/agent/script"
+	"rcd/agent/shim"
+	"rcd/internal/await"
 	"rcd/internal/exe"
 	"rcd/internal/hostenv"
+	"rcd/internal/metrics"
+	"rcd/jepsen/image"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -52,12 +63,24 @@ func newDividedHost(t *testing.T) *dividedHost {
 	}, nil)
 	config := gpuConfig(t)
 	config.Devices[0].Parts, config.KillGrace = 4, time.Hour
-	config.Verify = script.VerifyConfig{Dir: t.TempDir(), Timeout: time.Minute, Budget: time.Minute}
-	if err := exe.Write(filepath.Join(config.Verify.Dir, "reset"), "#!/bin/sh\nexit 1\n"); err != nil {
-		t.Fatal(err)
-	}
+	config.Verify = verifyThatFails(t)
 	h.agent = newHealthAgent(t, config, h)
 	return h
+}
+
+// verifyThatFails configures a verify script that takes its device out of service whenever it runs.
+func verifyThatFails(t *testing.T) script.VerifyConfig {
+	c := script.VerifyConfig{Dir: t.TempDir(), Timeout: time.Minute, Budget: time.Minute}
+	if err := exe.Write(filepath.Join(c.Dir, "reset"), "#!/bin/sh\nexit 1\n"); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func (h *dividedHost) handleOf(k key) *shim.Handle {
+	h.agent.mu.Lock()
+	defer h.agent.mu.Unlock()
+	return h.jobs[k].handle
 }
 
 // startOn starts an order on a device.
@@ -75,9 +98,7 @@ func (h *dividedHost) run(n uint64, device, first string) (g gate, pid int) {
 	ready := filepath.Join(dir, "ready")
 	h.startOn(device, order(wire.OrderStart, n, n, sh(first+"; : >"+ready+"; "+untilThere(g.path))...))
 	awaitFile(h.t, ready)
-	h.agent.mu.Lock()
-	defer h.agent.mu.Unlock()
-	return g, h.jobs[key{n, n}].handle.Status().Job.PID
+	return g, h.handleOf(key{n, n}).Status().Job.PID
 }
 
 // allocate sets the memory of a process, and lets the agent read it.
@@ -154,9 +175,7 @@ func TestAHoldOnAPartOutlivesAJobInsideThatOutgrowsIt(t *testing.T) {
 	h := newDividedHost(t)
 	h.startOn("gpu0-1of4", holdOrder(1))
 	h.startOn("gpu0-1of4", insideOrder(wire.OrderStart, 2, "sleep", "600"))
-	h.agent.mu.Lock()
-	inner := h.jobs[key{2, 1}].handle
-	h.agent.mu.Unlock()
+	inner := h.handleOf(key{2, 1})
 	h.lock.Lock()
 	h.memory[inner.Status().Job.PID] = 20000 // the periodic sample finds it
 	h.lock.Unlock()
@@ -168,6 +187,114 @@ func TestAHoldOnAPartOutlivesAJobInsideThatOutgrowsIt(t *testing.T) {
 	}
 	h.Order(t.Context(), order(wire.OrderKill, 1, 1))
 	h.awaitOutcome(t, key{1, 1})
+}
+
+func TestAServiceThatOutgrowsItsPartIsKilledDespiteAnOpenRequest(t *testing.T) {
+	t.Parallel()
+	h := newDividedHost(t)
+	h.startOn("gpu0-1of4", webServer(t))
+	open := h.admitted(t)
+	defer open.End()
+	h.allocate(h.handleOf(key{1, 1}).Status().Job.PID, 20000)
+	if o := h.awaitOutcome(t, key{1, 1}); o.End != model.EndOutOfMemory {
+		t.Errorf("outcome %+v, want out of memory", o)
+	}
+}
+
+// ignoreGPUOption lets containers start on fake GPUs, for which Docker lacks NVIDIA's toolkit.
+func ignoreGPUOption(t *testing.T, engine container.Engine) {
+	if engine.Podman {
+		t.Skip("needs Docker")
+	}
+	dir := t.TempDir()
+	wrapper := `#!/bin/sh
+for arg; do
+	shift
+	[ "$arg" = --gpus ] || [ "$last" = --gpus ] || set -- "$@" "$arg"
+	last=$arg
+done
+exec ` + engine.Program + ` "$@"
+`
+	if err := exe.Write(filepath.Join(dir, "docker"), wrapper); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+}
+
+func TestOnlyTheContainerThatOutgrowsItsPartIsKilled(t *testing.T) {
+	name, engine := image.Make(t)
+	ignoreGPUOption(t, engine)
+	h := newDividedHost(t)
+	run := func(n uint64, device string) (pid int) {
+		// The program survives the first signal. The number identifies its process.
+		command := []string{"try", "print", fmt.Sprint(n), "signals", "100"}
+		o := order(wire.OrderStart, n, n, command...)
+		o.Start.Image, o.Start.Cwd = name, t.TempDir()
+		h.startOn(device, o)
+		await.True(t, "the program in the container", func() bool {
+			files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
+			i := slices.IndexFunc(files, func(file string) bool {
+				line, _ := os.ReadFile(file) // the process may have ended
+				return string(line) == strings.Join(command, "\x00")+"\x00"
+			})
+			if i >= 0 {
+				pid, _ = strconv.Atoi(filepath.Base(filepath.Dir(files[i])))
+			}
+			return pid != 0
+		})
+		return pid
+	}
+	neighbor := firstJob()
+	large := neighbor + 1
+	h.allocate(run(neighbor, "gpu0-1of4"), 19865)
+	h.allocate(run(large, "gpu0-2of4"), 20000)
+	if o := h.awaitOutcome(t, key{large, large}); o.End != model.EndOutOfMemory || len(o.Faults) > 0 {
+		t.Errorf("outcome %+v, want out of memory", o)
+	}
+	wantNoContainer(t, engine, large)
+	if j := h.Jobs()[0]; j.Phase != wire.PhaseRunning || j.Killing {
+		t.Errorf("the neighbor: %+v", j)
+	}
+	h.killAbovePart(gpu.Excess{Job: gpu.Job{Job: neighbor, Lease: neighbor}}) // any other kill waits for kill_grace
+	h.awaitOutcome(t, key{neighbor, neighbor})
+}
+
+func TestMetricsCountTheMemoryOfADividedGPUOnce(t *testing.T) {
+	t.Parallel()
+	h := newDividedHost(t)
+	j, pid := h.run(1, "gpu0-1of4", ":")
+	h.allocate(pid, 1024)
+	response := httptest.NewRecorder()
+	metrics.New().Handler(h.log, h.readMetrics).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	text := response.Body.String()
+	for _, line := range []string{
+		`rc_gpu_memory_used_bytes{device="box:gpu0",job_id=""} 1.073741824e+09`,
+		`rc_gpu_part_memory_used_bytes{device="box:gpu0-1of4",job_id="j-1"} 1.073741824e+09`,
+		`rc_gpu_part_memory_limit_bytes{device="box:gpu0-1of4"} 2.083`,
+	} {
+		if !strings.Contains(text, line) {
+			t.Errorf("no line %s", line)
+		}
+	}
+	if line := regexp.MustCompile(`rc_gpu_memory_.*of4.*`).FindString(text); line != "" {
+		t.Errorf("a part counts as a GPU: %s", line)
+	}
+	j.finish(t)
+}
+
+func TestTheAgentWarnsThatVerifyScriptsSkipParts(t *testing.T) {
+	t.Parallel()
+	for _, parts := range []int{0, 2} {
+		c := testConfig(dataDir(t), newControl(t))
+		c.Verify = verifyThatFails(t)
+		a := dividedAgent(t, c, parts)
+		var log strings.Builder
+		a.log = slog.New(slog.NewTextHandler(&log, nil))
+		a.logParts()
+		if warns := strings.Contains(log.String(), "verify scripts"); warns != (parts > 0) {
+			t.Errorf("with %d parts, the log is %q", parts, log.String())
+		}
+	}
 }
 
 func TestFrameworksLearnTheSizeOfAPart(t *testing.T) {
@@ -191,9 +318,7 @@ func TestFrameworksLearnTheSizeOfAPart(t *testing.T) {
 		o.Start.Env, o.Start.VRAMBytes = c.own, c.vram
 		h.startOn(c.device, o)
 		h.awaitOutcome(t, key{n, n})
-		h.agent.mu.Lock()
-		got := maps.Clone(h.jobs[key{n, n}].handle.Spec().Env)
-		h.agent.mu.Unlock()
+		got := maps.Clone(h.handleOf(key{n, n}).Spec().Env)
 		defaults := hostenv.In(got)
 		maps.DeleteFunc(got, func(name, _ string) bool {
 			return !slices.Contains([]string{gpuFractionEnv, torch, jax, newJAX, tf}, name)

@@ -17,9 +17,13 @@ var (
 	metricContact  = metrics.Gauge("rc_agent_leader_contact_age_seconds", "Time since the last message of a leader; missing before the first one.")
 	metricJobs     = metrics.Gauge("rc_agent_jobs", "Jobs on the host. Ended ones wait until the leader has their result.", "phase")
 	metricActivity = metrics.Gauge("rc_gpu_utilization_ratio", "Utilisation of a GPU in its last sample, which is at most 30 s old.", "device", "job_id")
-	metricUsed     = metrics.Gauge("rc_gpu_memory_used_bytes", "Memory in use on a GPU, or by the lease on a part of a GPU.", "device", "job_id")
-	metricMemory   = metrics.Gauge("rc_gpu_memory_size_bytes", "Memory of a GPU, or the limit of a part.", "device")
+	metricUsed     = metrics.Gauge("rc_gpu_memory_used_bytes", "Memory in use on a GPU.", "device", "job_id")
+	metricMemory   = metrics.Gauge("rc_gpu_memory_size_bytes", "Memory of a GPU.", "device")
 	metricErrors   = metrics.Total("rc_gpu_memory_errors_total", "Uncorrectable memory errors of a GPU since its driver was loaded.", "device")
+
+	// Parts have their own metrics, so that a sum over GPUs counts their memory only once.
+	metricPartUsed  = metrics.Gauge("rc_gpu_part_memory_used_bytes", "Memory in use by the lease on a part of a GPU.", "device", "job_id")
+	metricPartLimit = metrics.Gauge("rc_gpu_part_memory_limit_bytes", "Memory limit of a part of a GPU.", "device")
 )
 
 // Limits of a scrape. Prometheus waits 10 s by default.
@@ -85,6 +89,11 @@ func (a *agent) readMetrics(r *http.Request, emit metrics.Emit) {
 	}
 	for name, load := range a.health.Loads(ctx) {
 		device, job := model.DeviceID(s.Host, name), holders[name]
+		if a.gpus.IsPart(name) {
+			emit(metricPartUsed, float64(load.UsedBytes), device, job)
+			emit(metricPartLimit, float64(load.TotalBytes), device)
+			continue
+		}
 		if load.Measured {
 			emit(metricActivity, load.Utilization, device, job)
 		}
@@ -92,8 +101,6 @@ func (a *agent) readMetrics(r *http.Request, emit metrics.Emit) {
 			emit(metricUsed, float64(load.UsedBytes), device, job)
 			emit(metricMemory, float64(load.TotalBytes), device)
 		}
-		if !a.gpus.IsPart(name) {
-			emit(metricErrors, float64(load.Uncorrected), device)
-		}
+		emit(metricErrors, float64(load.Uncorrected), device)
 	}
 }

@@ -41,8 +41,7 @@ func (h *Health) Loads(ctx context.Context) map[string]Load {
 			}
 			loads[device] = load
 			for _, t := range s.tenancies {
-				if t.parts > 1 && h.isCurrent(t) {
-					m := s.memoryOf(t)
+				if m := s.memoryOf(t); t.parts > 1 && m.size > 0 && h.isCurrent(t) {
 					loads[t.name] = Load{Use: probe.Use{UsedBytes: m.used, TotalBytes: m.size}}
 				}
 			}
