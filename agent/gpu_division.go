@@ -51,7 +51,7 @@ func (a *agent) divideFacts() {
 }
 
 // isForOtherDivision reports whether the leader has rejected a fault only because it knows the GPU
-// under other names. The fault of a divided GPU is reported under all of them.
+// under other names. That is expected, because the agent reports a fault for the GPU and for each part.
 func (a *agent) isForOtherDivision(ack wire.FaultAck) bool {
 	divided := a.gpus.IsPart(ack.Device) || len(a.gpus.Parts(ack.Device)) > 0
 	return divided && ack.Code == string(command.DeviceNotFound)

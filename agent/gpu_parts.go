@@ -13,13 +13,13 @@ import (
 	"rcd/model"
 )
 
-// Nothing stops a process from allocating all of a GPU's memory. So a job on a part gets variables
+// The driver lets a process allocate all of a GPU's memory. A job on a part therefore gets variables
 // that keep the common frameworks within the part, and is killed if it outgrows the part anyway.
 
 // gpuFractionEnv is the fraction of its GPU's memory that a job's framework may allocate.
 const gpuFractionEnv = "RC_GPU_FRACTION"
 
-// partsOf returns into how many parts the GPU of a job is divided for it, or 0 if it has no part.
+// partsOf returns the number of parts of a job's GPU, or 0 if the job does not run on a part.
 func (a *agent) partsOf(j *job) int {
 	if len(j.devices) == 0 || !a.gpus.IsPart(j.devices[0]) {
 		return 0
@@ -39,7 +39,7 @@ func (a *agent) killAbovePart(e gpu.Excess) {
 	a.log.Warn("killing a job that has outgrown its part of a GPU", "job", j.job, "lease", j.lease, "device", e.Device, "bytes", e.Used, "limit", e.Limit)
 	kill := model.Kill{Reason: excessReason(e), Cause: model.KillAbovePart}
 	a.kill(j, kill)
-	j.handle.Kill(kill) // even if the job is already being killed, or is a service with open requests
+	j.handle.Kill(kill) // a.kill passes on only the first kill, and may wait for a service's requests
 }
 
 func excessReason(e gpu.Excess) string {

@@ -49,8 +49,8 @@ type Devices struct {
 	Names []string `cbor:"2,keyasint"`
 }
 
-// partMark begins the name of a part in Devices.Names. No device name contains it, and an older
-// agent, which may adopt the job, would reject a new field.
+// partMark is the prefix of a part in Devices.Names; no device name contains it. It is not a separate
+// field, because an older agent that adopts the job would reject an unknown field.
 const partMark = ":"
 
 // PartName returns the entry of Devices.Names for a part of a GPU.

@@ -19,7 +19,9 @@ type Device struct {
 	Simulated bool   // it is no GPU
 	Parts     int    // the number of parts into which it is divided; below 2: it is whole
 
-	opaque bool // it has Parts, and is Simulated only because the library cannot monitor its hardware
+	// opaque marks a device with Parts that is real hardware, but counts as Simulated because the
+	// library cannot monitor it.
+	opaque bool
 }
 
 // binding is the GPU of a device. It does not change, because the numbers of the driver may change

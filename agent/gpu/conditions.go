@@ -67,8 +67,8 @@ func addClocks(c *model.GPUConditions, now probe.Clocks, seconds uint32) {
 	}
 }
 
-// meterNeighbors names the first job on another part of the GPU in the conditions of a part's jobs.
-// Such a job disturbs a benchmark, but is expected, so it causes no warning. The caller holds mu.
+// meterNeighbors records, for each job on a part, the first job that it shared the GPU with. A
+// neighbor disturbs a benchmark, but is expected, so it causes no warning. The caller holds mu.
 func (h *Health) meterNeighbors(device string, use probe.Use, seen map[int]owner) {
 	i := slices.IndexFunc(use.Processes, func(p probe.Process) bool { return seen[p.PID].Job != 0 && !seen[p.PID].Leased })
 	if i < 0 {

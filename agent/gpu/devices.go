@@ -79,7 +79,7 @@ type Devices struct {
 	canClose func() bool
 	scans    atomic.Uint64 // number of the scans that have begun
 	scanned  chan struct{} // closed after the first scan
-	listing  sync.Map      // has the UUIDs of divided GPUs whose driver lists their processes
+	listing  sync.Map      // set of the UUIDs of divided GPUs whose driver lists their processes
 	notReady error         // why Declare has returned the placeholder; nil: it has not
 
 	applying sync.Mutex // guards applied and stored, and is acquired before mu
@@ -212,7 +212,7 @@ func (d *Devices) scan(ctx context.Context) (number uint64, r result, err error)
 	if d.Leased != nil {
 		s.leased = sync.OnceValue(func() []string {
 			leased := d.Leased()
-			return slices.Concat(leased, d.cardNames(leased)) // a removed device may be named like a part
+			return slices.Concat(leased, d.cardNames(leased)) // keep both: a whole GPU may be named like a part
 		})
 	}
 	d.mu.Lock()
@@ -484,7 +484,7 @@ type View struct {
 	Detail string `json:"detail,omitempty"`
 	// Parts are the devices into which the GPU is divided.
 	Parts []string `json:"parts,omitempty"`
-	// Indivisible: the GPU cannot have these parts, and Detail says why.
+	// Indivisible is set if the GPU cannot be divided as configured. Detail says why.
 	Indivisible bool `json:"-"`
 }
 
@@ -511,7 +511,7 @@ func Inspect(ctx context.Context, devices []Device, auto bool, dataDir string, l
 		v := View{Name: d.Name}
 		if d.Parts > 1 {
 			v.Parts = model.PartNames(d.Name, d.Parts)
-			v.Indivisible = r.causes[d.Name] == causeChanged // its other reasons need a lease or devices: auto
+			v.Indivisible = r.causes[d.Name] == causeChanged // without leases, a configured device has no other such cause
 		}
 		if b, ok := r.bindings[d.Name]; ok && !d.Simulated {
 			v.UUID, v.PCI = b.UUID, b.PCI

@@ -14,9 +14,9 @@ import (
 // file translates between the two. The agent does not know whether the cluster uses the parts or
 // the whole GPU, so it reports on both.
 
-// Card returns the device whose GPU a name refers to, and that name's number of parts, which is 1
-// for a whole device. It also accepts the parts of an earlier division, which may still have jobs.
-// It takes no lock.
+// Card returns the GPU and the number of parts for the name of a part, such as gpu3 and 4 for
+// gpu3-1of4. For a whole device, it returns the name and 1. It also accepts the parts of an earlier
+// division, which may still have jobs. It takes no lock.
 func (d *Devices) Card(name string) (card string, parts int) {
 	if slices.ContainsFunc(d.Devices, func(device Device) bool { return device.Name == name }) {
 		return name, 1 // even if it is named like a part
@@ -24,7 +24,7 @@ func (d *Devices) Card(name string) (card string, parts int) {
 	return model.GPUOf(name)
 }
 
-// IsPart reports whether a name is that of a part, in the present division or an earlier one. It
+// IsPart reports whether a name is that of a part, in the current division or an earlier one. It
 // takes no lock.
 func (d *Devices) IsPart(name string) bool {
 	_, parts := d.Card(name)
@@ -102,8 +102,8 @@ func (d *Devices) cardNames(names []string) (cards []string) {
 	return cards
 }
 
-// checkDivisions makes the devices unusable that cannot be divided as configured. They return when
-// the configuration is corrected.
+// checkDivisions marks a device as unusable if it cannot be divided as configured. It returns to
+// service when the configuration is corrected.
 func (b *binder) checkDivisions() {
 	for _, d := range b.devices {
 		_, isSilent := b.silent[d.Name]
@@ -127,14 +127,14 @@ func (b *binder) checkDivisions() {
 	}
 }
 
-// refuseParts makes a device unusable because of its division. why ends with the correction.
+// refuseParts makes a device unusable because of its division. why must end with the remedy.
 func (r *result) refuseParts(name, why string) {
 	delete(r.found, name)
 	r.gone[name], r.causes[name] = why+", then restart the agent", causeChanged
 }
 
-// refuseUnlisted is checkDivisions for GPUs whose driver cannot list their processes. It asks the
-// driver only until that has listed them once.
+// refuseUnlisted marks a divided GPU as unusable if its driver cannot list its processes. After the
+// first successful list, it does not ask the driver again.
 func (d *Devices) refuseUnlisted(ctx context.Context, r *result) {
 	health, has := d.Library.(probe.Health)
 	for _, device := range d.Devices {

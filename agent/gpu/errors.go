@@ -145,7 +145,7 @@ func (t *tenancy) add(job Job, err jobError) bool {
 		list[i].times++
 		return false
 	}
-	// The errors of a part's neighbors must not crowd out those of the device.
+	// On a part, errors that neighbors cause must not crowd out a hardware fault.
 	essential := err.dooms() || (t.parts > 1 && err.xid.Meaning == probe.MeansDevice)
 	if len(list) >= maxErrors && !essential {
 		return false

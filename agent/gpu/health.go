@@ -76,7 +76,7 @@ type Health struct {
 // state is the known state of one GPU.
 type state struct {
 	whole *tenancy
-	// tenancies are whole and those of the GPU's parts, including parts of an earlier division.
+	// tenancies starts with whole, followed by the parts, including those of an earlier division.
 	tenancies []*tenancy
 
 	answered bool        // at least once, to this agent
@@ -96,7 +96,7 @@ type state struct {
 	// From the last read of its use.
 	responds bool
 	outside  outside
-	// partsOutside is outside for the parts of the GPU, which have lower thresholds.
+	// partsOutside is like outside, but with thresholds relative to the size of a part.
 	partsOutside outside
 	unexplained  lasting // see foreignUse
 	// See sampleDue.
@@ -110,12 +110,12 @@ type state struct {
 // tenancy is the state of one device: a whole GPU or one of its parts.
 type tenancy struct {
 	name   string
-	parts  int                // into how many the GPU is divided for this name; 1: it is whole
+	parts  int                // the N in a part's name, such as 4 in gpu3-1of4; 1 for a whole GPU
 	lease  *lease             // nil: none runs, and the last one has left nothing
 	errors map[Job][]jobError // of each job of the lease
 	killed map[uint64]bool    // the jobs of the lease that were passed to Health.Kill
 	// From the last read of the GPU's use.
-	begun time.Time         // the start of the latest read so far
+	begun time.Time         // when the newest read began
 	byJob map[uint64]uint64 // bytes of the processes of each job of the lease
 	bytes uint64            // their sum
 	loose uint64            // bytes that may be those of the lease, but of no known job

@@ -86,8 +86,8 @@ func (h *Health) addReadings(r *recording, began time.Time) (added bool) {
 	return added
 }
 
-// reading returns the last measurement of a device and its time. Utilisation and memory come from two queries, of which
-// one may keep failing; its old value is left out.
+// reading returns the last measurement of a device and its time. Utilisation and memory come from
+// two queries, of which one may keep failing; its old value is left out.
 func (s *state) reading(t *tenancy) (r reading, at time.Time) {
 	at = s.read
 	if s.memoryRead.After(at) {

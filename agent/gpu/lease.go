@@ -183,8 +183,8 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 // leaseUpdate is what a read has shown about the lease of one device.
 type leaseUpdate struct {
 	*tenancy
-	judged   *lease // has the owners of the processes; empty apart from them if the device has no lease
-	underway bool   // the lease has begun before the read, and has not ended
+	judged   *lease // the device's lease, or a placeholder without one; Seen is from this read
+	underway bool   // the lease began before the read, and has not ended
 	left     string // see leftovers
 }
 

@@ -101,7 +101,8 @@ func (o *outside) update(use probe.Use, begun time.Time, l *lease, active bool, 
 	o.full.rename()
 }
 
-// updateOutside takes a read of a GPU, after updateLease has applied it to each device. The caller holds mu.
+// updateOutside updates a GPU's use outside rc from a read that updateLease has already applied to
+// each device. The caller holds mu.
 func (h *Health) updateOutside(s *state, o observation, updates []leaseUpdate) {
 	sized := s.withHostMemory(o.use)
 	var foreign probe.Use

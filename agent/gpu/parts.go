@@ -29,7 +29,7 @@ func (h *Health) partSize(s *state) uint64 {
 	return 0
 }
 
-// memoryOf returns the memory of a device. A part has that of its lease, and its limit as the size.
+// memoryOf returns a device's used and total memory. For a part, these are its lease's use and its limit.
 func (s *state) memoryOf(t *tenancy) memory {
 	if t.parts == 1 {
 		return s.memory
@@ -45,15 +45,16 @@ func (h *Health) isOffered(t *tenancy) bool {
 // isCurrent reports whether a device is offered or still has a job. The caller holds mu.
 func (h *Health) isCurrent(t *tenancy) bool { return h.isOffered(t) || len(h.measuring(t.name)) > 0 }
 
-// isClean reports whether no lease has anything on a device. What a lease has left under another
-// division of the GPU counts for all devices of this one.
+// isClean reports whether a device has neither a lease nor leftovers. Leftovers from another division
+// of the GPU count against every device of this division.
 func (s *state) isClean(t *tenancy) bool {
 	return t.lease == nil && !slices.ContainsFunc(s.tenancies, func(other *tenancy) bool {
 		return other.parts != t.parts && other.lease != nil && other.lease.Dirty
 	})
 }
 
-// Excess is the largest job of a lease that has more GPU memory than its part allows.
+// Excess describes a lease that uses more GPU memory than its part allows. Job is the lease's largest
+// job, which is the one to kill.
 type Excess struct {
 	Job    Job
 	Device string
@@ -91,15 +92,16 @@ func (s *state) takeExcesses(o observation, updates []leaseUpdate) (all []Excess
 }
 
 // lastingFor is how long unexplained memory must stay before it counts as foreign. The driver takes a
-// second or two to free the memory of a large process. Twice this time is less than cleanWithin.
+// second or two to free the memory of a large process. A decision can take twice this
+// long, which must be less than cleanWithin.
 const lastingFor = 3 * time.Second
 
 // lasting filters out the short peaks of an amount of memory.
 type lasting struct {
-	now   uint64 // in the last read
-	bytes uint64 // in all reads for at least lastingFor
-	low   uint64 // in all reads from since on
-	since time.Time
+	now   uint64    // the amount in the last read
+	bytes uint64    // the amount that has been present for at least lastingFor
+	low   uint64    // the minimum in the current window
+	since time.Time // the start of the current window
 }
 
 func (l *lasting) update(now uint64) {
@@ -109,8 +111,8 @@ func (l *lasting) update(now uint64) {
 	}
 }
 
-// foreignUse returns the use of a divided GPU without that of its leases. The leftovers of a lease
-// on a part are not foreign either, because they keep that part out of service.
+// foreignUse returns the use of a divided GPU that belongs to none of its leases. It excludes the
+// leftovers of a lease on a part, because they already keep that part out of service.
 //
 // While jobs run, memory without a running process is unexplained. It may belong to a process that
 // ended before it was seen, or have been allocated between two queries of the driver. It counts only
@@ -145,9 +147,9 @@ func (h *Health) foreignUse(s *state, use probe.Use, o observation, updates []le
 	return foreign
 }
 
-// awaitUnexplained waits after a lease on a part while unexplained memory could make the parts full,
-// until that memory is either free or foreign. It cannot be blamed on the lease, but the next job must
-// not start beside it.
+// awaitUnexplained runs after a lease on a part. If there is enough unexplained memory to make the
+// parts full, it waits until that memory is freed or counts as foreign. The lease cannot be blamed for
+// the memory, but the next job must not start beside it.
 func (h *Health) awaitUnexplained(ctx context.Context, device string) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(h.CleanWithin, cleanWithin))
 	defer cancel()
@@ -168,7 +170,8 @@ func (h *Health) awaitUnexplained(ctx context.Context, device string) {
 const (
 	// contextBytes is what a process needs on a GPU apart from its framework's allocator.
 	contextBytes = 768 << 20
-	// maxFraction is vLLM's default. It leaves room for a desktop, without which vLLM refuses to start.
+	// maxFraction is vLLM's default. vLLM refuses to start unless its fraction is free, so this
+	// leaves room for a desktop.
 	maxFraction = 0.9
 )
 

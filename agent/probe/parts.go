@@ -8,7 +8,7 @@ import (
 	"rcd/model"
 )
 
-// CheckParts returns an error if a GPU with this vram label cannot be divided into so many parts.
+// CheckParts returns an error if a GPU with this vram label is too small for the number of parts.
 func CheckParts(vram string, parts int) error {
 	bytes, err := typed.Size(vram)
 	if err != nil || bytes <= 0 {

@@ -26,7 +26,7 @@ const (
 	slotsFormat = "%d %d %d %t" // Devices, HostDevices, Slots, InSlot
 )
 
-// partsAttr has Share.Parts for a lease on a part of a GPU. Only cpu.weight depends on it.
+// partsAttr stores Share.Parts for a lease on a part of a GPU. Only cpu.weight depends on it.
 const partsAttr = "user.rc.parts"
 
 // shareControllers are the controllers that enforce shares, with what a kernel needs to have them.

@@ -21,8 +21,8 @@ type Share struct {
 
 	Slots  int  `cbor:"-"` // of the host
 	InSlot bool `cbor:"-"` // the lease has a slot in place of devices
-	// Parts is the number of parts of the lease's GPU, or 0 if the lease has no part. HostDevices then counts
-	// each device so many times.
+	// Parts is the number of parts of the lease's GPU, or 0 if the lease has no part. On a part,
+	// HostDevices is the number of the host's devices multiplied by Parts.
 	Parts int `cbor:"-"`
 }
 

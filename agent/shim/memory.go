@@ -21,8 +21,8 @@ type Limits struct {
 	Slots int `cbor:"3,keyasint,omitempty"`
 	// Parts is as in proc.Share.
 	Parts int `cbor:"4,keyasint,omitempty"`
-	// VRAM is the GPU memory that the lease has requested, in bytes; 0: no request. The agent enforces
-	// the size of a part instead.
+	// VRAM is the GPU memory that the lease has requested, in bytes; 0: no request. It is not
+	// enforced: the limit is the size of the part.
 	VRAM uint64 `cbor:"5,keyasint,omitempty"`
 }
 

@@ -12,11 +12,10 @@ import (
 	"rcd/internal/hostenv"
 )
 
-// This file has what the shim does for a job on a part of a GPU.
+// This file handles jobs that run on a part of a GPU.
 
-// hurry sends SIGKILL to the job while its sweep runs, which may have begun with a grace period. The
-// job holds memory that its neighbors need. The sweep then finds no processes, and reports any that
-// survive.
+// hurry sends SIGKILL to the job immediately, because it holds memory that its neighbors need. The
+// sweep may be waiting in a grace period. It continues, and reports any process that survives.
 func (r *running) hurry() {
 	if r.hurried {
 		return
@@ -49,7 +48,8 @@ const (
 	OldJAXFractionEnv = "XLA_PYTHON_CLIENT_MEM_FRACTION"
 )
 
-// followImageForJAX moves the host's value for JAX to the variable that the image sets.
+// followImageForJAX moves rc's value to JAXFractionEnv if the image sets that variable. Otherwise the
+// container would have both variables.
 func followImageForJAX(env map[string]string, image container.Image) {
 	defaults, value := hostenv.In(env), env[OldJAXFractionEnv]
 	inImage := slices.ContainsFunc(image.Env, func(entry string) bool { return strings.HasPrefix(entry, JAXFractionEnv+"=") })

@@ -19,7 +19,7 @@ const (
 	smallVRAM = 10 << 30
 )
 
-// addDividedGPU adds dividedGPU in two parts to a cluster with so many other devices.
+// addDividedGPU adds dividedGPU in two parts to a cluster. others is the number of its other devices.
 func addDividedGPU(c *e2e.Cluster, t *program, others int) *faults.Divided {
 	host := c.Hosts[slices.IndexFunc(c.Hosts, func(p *e2e.Proc) bool { return p.ID == dividedHost })]
 	d := &faults.Divided{Host: host, GPU: dividedGPU, Parts: 2}
@@ -64,7 +64,7 @@ func (l *load) part(u *user) bool {
 	return ok && l.watch(u, id, u.mark(), 0)
 }
 
-// holdPart reserves for a moment what a job with these options would get.
+// holdPart briefly holds a device that a job with these options could get.
 func (l *load) holdPart(u *user, job client.SubmitOptions) bool {
 	id, ok := l.submit(u, "hold", client.SubmitOptions{
 		DeviceID: job.DeviceID, VRAMBytes: job.VRAMBytes, Submitter: job.Submitter,
