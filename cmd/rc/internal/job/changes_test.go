@@ -58,8 +58,10 @@ func TestOneRefusalHasAllChangesAndTheHarmlessChoicesFirst(t *testing.T) {
 
 func TestAnIgnoredChangeIsRememberedOnlyForItsProject(t *testing.T) {
 	project := newChangesProject(t)
-	if submitChanges(project, false, "first") == nil || submitChanges(project, false, "first") == nil {
-		t.Error("a change was accepted without the flag")
+	for range 2 {
+		if submitChanges(project, false, "first") == nil {
+			t.Error("a change was accepted without the flag")
+		}
 	}
 	var submissions sync.WaitGroup
 	for _, key := range []string{"first", "first", "second", "third"} {
