@@ -62,7 +62,8 @@ func newDividedHost(t *testing.T) *dividedHost {
 		return use, nil
 	}, nil)
 	config := gpuConfig(t)
-	config.Devices[0].Parts, config.KillGrace = 4, time.Hour
+	config.Devices[0].Parts = 4
+	config.KillGrace, config.ImageTimeout = time.Hour, time.Hour
 	config.Verify = verifyThatFails(t)
 	h.agent = newHealthAgent(t, config, h)
 	return h
@@ -231,6 +232,9 @@ func TestOnlyTheContainerThatOutgrowsItsPartIsKilled(t *testing.T) {
 		o := order(wire.OrderStart, n, n, command...)
 		o.Start.Image, o.Start.Cwd = name, t.TempDir()
 		h.startOn(device, o)
+		if _, end := h.phase(key{n, n}); end != nil {
+			t.Fatalf("the container has not started: %+v", end)
+		}
 		await.True(t, "the program in the container", func() bool {
 			files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
 			i := slices.IndexFunc(files, func(file string) bool {
