@@ -53,17 +53,27 @@ func (e *Explain) AdviceLines(countFlag string) (lines []string) {
 		default:
 			continue // a newer controller suggested an option that this client does not know
 		}
-		line := "with " + option + ": " + a.StartText()
+		line := "with " + option + ": " + a.StartText() + a.Condition()
 		if a.KeepsPlace {
 			line += fmt.Sprintf(" (rc change %s %s)", e.JobID, option)
 		} else if a.Again {
-			line += fmt.Sprintf(" (rc kill %s && rc again %[1]s %s)", e.JobID, option)
+			// Not &&: rc kill fails if the user has already cancelled the job with Ctrl-C.
+			line += fmt.Sprintf(" (rc kill %s; rc again %[1]s %s)", e.JobID, option)
 		} else if e.JobID != "" {
 			line += fmt.Sprintf(" (cancel %s first, then submit again)", e.JobID)
 		}
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+// Condition returns a clause to follow StartText if the advice suits only some jobs, or "". The
+// cluster does not know how much GPU memory a job needs, and kills one that outgrows its part.
+func (a Advice) Condition() string {
+	if a.VRAMBytes == 0 {
+		return ""
+	}
+	return ", if that is enough GPU memory"
 }
 
 // StartText returns when the job would start if the advice were followed: "now", "in 20 min" or "in

@@ -141,7 +141,7 @@ func TestAdviceNamesTheOptionTheStartAndTheNextStep(t *testing.T) {
 		{wire.Explain{Selector: "vram"}, wire.Advice{Count: 2}, "--count", "with --count 2: now"},
 		{wire.Explain{}, wire.Advice{Hosts: 2, WaitSeconds: 185 * 60}, "", "with --hosts 2: in 3 h 5 min"},
 		{wire.Explain{JobID: "j-1"}, wire.Advice{Preemptible: true}, "", "with --preemptible: now (cancel j-1 first, then submit again)"},
-		{wire.Explain{JobID: "j-1"}, wire.Advice{VRAMBytes: 19 << 30, Again: true}, "", "with --vram 19G: now (rc kill j-1 && rc again j-1 --vram 19G)"},
+		{wire.Explain{JobID: "j-1"}, wire.Advice{VRAMBytes: 19 << 30, Again: true}, "", "with --vram 19G: now, if that is enough GPU memory (rc kill j-1; rc again j-1 --vram 19G)"},
 	} {
 		c.explain.Advice = []wire.Advice{c.advice, {WaitSeconds: 1}} // the second has an option of a newer controller
 		if got := c.explain.AdviceLines(c.flag); !slices.Equal(got, []string{c.want}) {

@@ -37,7 +37,7 @@ func adviceLines(e *wire.Explain) (text string) {
 		default:
 			continue
 		}
-		text += "\nWith " + argument + " it would start " + a.StartText()
+		text += "\nWith " + argument + " it would start " + a.StartText() + a.Condition()
 		if a.KeepsPlace {
 			text += ": " + next("change", `"job":%q,%s`, e.JobID, argument)
 		} else if e.JobID != "" {

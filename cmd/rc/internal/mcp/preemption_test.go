@@ -67,7 +67,7 @@ func TestAnAgentGetsOnlyAdviceThatItsToolsCanFollow(t *testing.T) {
 	if strings.Count(got, "\n") != 2 || !strings.Contains(got, `change {"job":"j-1","max_runtime":"2h"}`) || !strings.Contains(got, `"gpus":6 it would start in 20 min`) {
 		t.Error(got)
 	}
-	if got := adviceLines(&wire.Explain{Advice: []wire.Advice{{VRAMBytes: 19 << 30}}}); !strings.Contains(got, `"vram":"19G" it would start now`) {
+	if got := adviceLines(&wire.Explain{Advice: []wire.Advice{{VRAMBytes: 19 << 30}}}); !strings.Contains(got, `"vram":"19G" it would start now, if`) {
 		t.Error(got)
 	}
 }
