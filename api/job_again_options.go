@@ -111,8 +111,8 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	return in, nil
 }
 
-// changeVRAM applies a rerun's GPU memory. If that was the job's only choice of devices and is
-// removed, the rerun takes any whole GPU.
+// changeVRAM applies a rerun's change of GPU memory. A request with GPU memory needs no selector, so
+// a rerun that removes the GPU memory from such a request selects any whole GPU instead.
 func changeVRAM(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	onlyChoice := in.VRAMBytes != 0 && in.Selector+in.DeviceID+in.Hold+in.Job == ""
 	override(&in.VRAMBytes, by.VRAMBytes)
@@ -164,8 +164,11 @@ func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 	case inside || by.DeviceID != "":
 		in.Hold, in.Job, in.DeviceID = by.Hold, by.Job, by.DeviceID
 		in.Selector, in.Count, in.Hosts, in.NoGPU = "", 0, 0, false
+		if inside || model.IsSlot(by.DeviceID) {
+			in.VRAMBytes = 0
+		}
 		if inside {
-			in.Priority, in.Retries, in.VRAMBytes = 0, 0, 0
+			in.Priority, in.Retries = 0, 0
 			in.Requeue, in.Preemptible, in.KeepSeconds = false, false, 0
 		}
 		return nil

@@ -73,6 +73,7 @@ func TestAgainReplacesOnlyThePartOfThePlacementThatIsGiven(t *testing.T) {
 		{`"selector":"model in (a,b),host=box,vram>=40G","count":2,"hosts":2`, `"gpus":0`, `"selector":"host=box","no_gpu":true`},
 		{`"selector":"vram","vram_bytes":1073741824`, `"gpus":0`, `"no_gpu":true`},
 		{`"selector":"vram","vram_bytes":1073741824`, `"hold":"j-1"`, `"hold":"j-1"`},
+		{`"selector":"vram","vram_bytes":1073741824`, `"device_id":"box:cpu/0"`, `"device_id":"box:cpu/0"`},
 		{`"selector":"rack=r3","vram_bytes":1073741824`, `"vram_bytes":0`, `"selector":"rack=r3"`},
 		{`"vram_bytes":1073741824`, `"vram_bytes":0`, `"selector":"vram"`},
 		{`"no_gpu":true`, `"gpus":1`, `"selector":"vram","count":1`},

@@ -44,7 +44,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 		Dir: dir, Profile: v.Profile, Without: v.Without, Options: v.options(),
 		Zero: slices.DeleteFunc(project.Keys(), func(key string) bool { return !a.given(key) }),
 		Cwd:  v.Cwd, Env: env, Secrets: v.Secret, VolumeFlags: v.Volume,
-		In: v.In != "", Device: v.Device != "", TTY: v.TTY, Each: v.Each != nil, NoResults: v.NoResults,
+		In: v.In != "", Device: v.Device != "", Slot: model.IsSlot(v.Device), TTY: v.TTY, Each: v.Each != nil, NoResults: v.NoResults,
 		Detach: v.Detach, From: v.From != nil,
 		Service: v.service != nil, YieldAfter: v.service != nil && v.service.Options.YieldAfter > 0,
 		Stdin: !v.NoStdin && !v.Detach && v.Each == nil && term.StdinIsData(),

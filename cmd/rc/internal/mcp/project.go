@@ -44,7 +44,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 	}
 	p := &plan{Request: project.Request{
 		Dir: in.Sync, Profile: in.Profile, Without: in.Without, Env: in.Env, VolumeFlags: in.Volume, Tool: true, Listed: t.secrets.names,
-		In: in.In != "", Device: in.Device != "", Each: in.isArray(), NoResults: in.NoResults != nil && *in.NoResults,
+		In: in.In != "", Device: in.Device != "", Slot: model.IsSlot(in.Device), Each: in.isArray(), NoResults: in.NoResults != nil && *in.NoResults,
 		Options: project.Options{
 			Sync: in.Sync, Results: in.Results, Fetch: in.Fetch != nil && *in.Fetch, GPUs: in.GPUs, Select: in.Select, VRAM: vram, Memory: memory, CPUs: in.CPUs, Image: in.Image, Pull: in.Pull,
 			MaxRuntime: maxRuntime, Requeue: end.Requeue, Preemptible: end.Preemptible, Keep: end.Keep, Mirror: in.Mirror != nil && *in.Mirror,

@@ -43,6 +43,8 @@ type Request struct {
 
 	// In, Device, TTY, Each and NoResults are set if the job has this flag, and Stdin if it reads stdin.
 	In, Device, TTY, Each, NoResults, Stdin bool
+	// Slot is set if the named device is a CPU slot.
+	Slot bool
 	// Detach and From are set if the job has this flag.
 	Detach, From bool
 	// Service is set for the job of a service, and YieldAfter if that has this flag.
@@ -313,6 +315,9 @@ func (m *merger) claimsOfFlags() (have claims) {
 		if mode.set {
 			have.add(m.flag(mode.name), trait(mode.name))
 		}
+	}
+	if m.Slot {
+		have.add(m.flag("device"), noGPU)
 	}
 	if m.Stdin {
 		have.add("the job reads stdin; add -n", stdin)

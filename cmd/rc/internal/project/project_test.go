@@ -224,6 +224,8 @@ func TestAValueThatDoesNotFitIsLeftOutAndNamed(t *testing.T) {
 		{"gpus: 2, select: a, retries: 1, requeue: true, keep: 5m, priority: 1, mem: 1G", "", Request{In: true}, "gpus select retries requeue keep priority"},
 		{"count: 2, select: a, hosts: 1, preemptible: true", "", Request{In: true}, "count select hosts preemptible"},
 		{"gpus: 2, select: a, hosts: 2, retries: 1", "", Request{Device: true}, "gpus select hosts"},
+		{"vram: 8G", "", Request{Device: true}, ""},
+		{"vram: 8G", "", Request{Device: true, Slot: true}, "vram"},
 		{"hosts: 2, requeue: true, gpus: 2", "", Request{TTY: true}, "hosts requeue"},
 		{"hosts: 1, preemptible: true", "", Request{Stdin: true}, "preemptible"},
 		{"keep: 5m, hosts: 1", "", Request{Each: true}, "keep"},
