@@ -18,7 +18,7 @@ func (c *cluster) registerDivided(parts int, jobs ...model.JobRef) {
 	b := &command.AgentRegister{
 		Host: "rig", MachineID: "rig", BootID: "boot", Instance: "agent-3", Proof: model.Proof{SurvivorsChecked: true},
 		Protocol: wire.AgentProtocol, Jobs: jobs,
-		Devices: []model.DeviceSpec{{Name: "gpu0", Detected: labels("48G")}, {Name: "gpu1", Detected: labels("48G")}},
+		Devices: []model.DeviceSpec{{Name: "gpu0", Detected: labels("48G"), MaxRuntimeS: 7200}, {Name: "gpu1", Detected: labels("48G")}},
 	}
 	for _, name := range model.PartNames("gpu1", parts) {
 		b.Parts = append(b.Parts, model.DeviceSpec{Name: name, Detected: labels(model.PartVRAM(48<<30, parts))})
@@ -68,6 +68,40 @@ func TestResponsesTellPartsFromWholeGPUs(t *testing.T) {
 		d := decode[wire.Describe](t, n.ask("GET", "/v1/devices/rig:gpu1-4of4/describe", "", 200))
 		if d.PartOf != "rig:gpu1" || d.BlockedBy != job.DeviceID || d.Availability == wire.DeviceFree {
 			t.Errorf("a new part under a running job: %+v", d.DeviceView)
+		}
+		if raw := n.ask("GET", "/v1/why/rig:gpu1-4of4", "", 200); !strings.Contains(raw, "waits for the job on "+job.DeviceID) {
+			t.Errorf("the explanation of a blocked part does not name the cause: %s", raw)
+		}
+	})
+}
+
+// divideGPU raises the feature level, and registers the host of registerDivided with two parts.
+func (c *cluster) divideGPU() {
+	c.must(&command.MemberPut{ID: "c1", Supports: command.LevelParts})
+	c.must(&command.FeatureRaise{Level: command.LevelParts})
+	c.registerDivided(2)
+}
+
+func TestDescribeShowsTheTimeLimitOfADevice(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.divideGPU()
+		if d := decode[wire.Describe](t, c.nodes["c2"].ask("GET", "/v1/devices/rig:gpu0/describe", "", 200)); d.MaxRuntimeSeconds != 7200 {
+			t.Errorf("the time limit is %d s, want 7200", d.MaxRuntimeSeconds)
+		}
+	})
+}
+
+func TestARerunForAWholeGPUNeverStaysOnANamedPart(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		c.divideGPU()
+		job := n.submit(ofAnn(`"device_id":"rig:gpu1-1of2","command":["true"]`))
+		resp, raw := n.do("POST", "/v1/jobs/"+job.ID+"/again", clientToken, ofAnn(`"vram_bytes":0`))
+		if resp.StatusCode != 400 || !strings.Contains(raw, "--gpus 1") {
+			t.Errorf("%d %s; want a refusal that names --gpus 1", resp.StatusCode, raw)
+		}
+		if rerun := n.again(job.ID, `"vram_bytes":0,"gpus":1`); rerun.Pinned != "" || rerun.MayShareGPU() {
+			t.Errorf("the rerun can still get a part: %+v", rerun.JobSpec)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -142,7 +143,7 @@ func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, wha
 	}
 	in, err := changed(requestOf(job), by)
 	if err == nil {
-		err = checkSecretsGiven(job, &in, what)
+		err = cmp.Or(checkSecretsGiven(job, &in, what), v.checkLeavesPart(&in, by, what))
 	}
 	if by.Resume {
 		in.Resume = job.ID()
@@ -151,6 +152,16 @@ func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, wha
 		in.KeepSeconds = v.inheritedKeep(&in)
 	}
 	return in, err
+}
+
+// checkLeavesPart returns an error if a rerun asks for a whole GPU, but would stay on the part that
+// the original job named.
+func (v *view) checkLeavesPart(in *wire.SubmitRequest, by *wire.AgainRequest, what string) error {
+	wantsWhole := by.VRAMBytes != nil && *by.VRAMBytes == 0 && by.DeviceID == ""
+	if d := v.Device(in.DeviceID); wantsWhole && d != nil && d.IsPart() {
+		return badRequest("%s is tied to %s, which is a part of a GPU; for a whole GPU, add --gpus 1 or --device", what, d.ID)
+	}
+	return nil
 }
 
 // checkRepeater returns an error unless the caller owns the job that it wants to rerun. Unlike

@@ -477,6 +477,7 @@ func (v *view) describe(r *http.Request, who Identity) (*wire.Describe, error) {
 		Through:         v.info.Through[device.Host],
 		Account:         string(device.Account()),
 	}
+	out.MaxRuntimeSeconds = device.MaxRuntimeS
 	for _, l := range out.Labels {
 		out.LabelAgeSeconds[l.Key+"/"+l.Source] = v.seconds(l.UpdatedAt)
 	}

@@ -221,6 +221,8 @@ func (v *view) deviceSentence(device *model.Device, who Identity) string {
 		text += ", so it gets no jobs"
 	case d.Drain != nil:
 		text += ", and gets no further jobs, because its host is being drained"
+	case d.Availability == wire.DeviceClaimed && d.BlockedBy != "":
+		text += ": it waits for the job on " + d.BlockedBy + ", which uses the same GPU"
 	case d.Availability == wire.DeviceDisplay:
 		text += ": only jobs that name this display card or select its model get it"
 	case d.Availability == wire.DeviceFull:

@@ -2,6 +2,7 @@ package web
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +22,7 @@ func TestPagesDoNotCountPartsAsGPUs(t *testing.T) {
 	blocked.BlockedBy = "box0:gpu0"
 	bodies := lab(1, 1, 1)
 	bodies["/v1/devices"] = []wire.DeviceView{part, blocked, device("gpu1", "80G", "")}
-	bodies["/v1/devices/box0:gpu0-1of2/describe"] = wire.Describe{DeviceView: part}
+	bodies["/v1/devices/box0:gpu0-1of2/describe"] = wire.Describe{DeviceView: part, MaxRuntimeSeconds: 1800}
 	bodies["/v1/hosts"] = []wire.Host{{Name: "box0", Devices: []string{"box0:gpu0-1of2", "box0:gpu0-2of2", "box0:gpu1"}, Parts: 2}}
 	bodies["/v1/status"] = wire.Status{
 		Devices: wire.DeviceCounts{Total: 3, Free: 2, Claimed: 1},
@@ -32,7 +33,7 @@ func TestPagesDoNotCountPartsAsGPUs(t *testing.T) {
 	for path, wanted := range map[string][]string{
 		"/":                       {"1 of 1 device free", "1 of 2 GPU parts free"},
 		"/devices":                {"1 of 1 device free; 1 of 2 GPU parts free", "2 parts of A100", "1 × A100", "waits for the job on box0:gpu0"},
-		"/devices/box0:gpu0-1of2": {"--vram"},
+		"/devices/box0:gpu0-1of2": {"--vram", "<dt>Time limit</dt><dd>30"},
 		"/cluster":                {"1 &#43; 2 parts"},
 		"/holds/new":              {`name="vram"`},
 	} {
@@ -48,5 +49,12 @@ func TestPagesDoNotCountPartsAsGPUs(t *testing.T) {
 	}
 	if status, _ := b.post("/holds", url.Values{"hours": {"1"}, "vram": {"lots"}}); status != 400 || api.posted != nil {
 		t.Errorf("a hold with an invalid size: status %d, requests %q", status, api.posted)
+	}
+}
+
+func TestPartsAreOrderedInThePlaceOfTheirGPU(t *testing.T) {
+	want := []string{"box:gpu0", "box:gpu1", "box:gpu1-2of16", "box:gpu1-10of16", "box:gpu2", "box:gpu10"}
+	if got := slices.SortedFunc(slices.Values(slices.Sorted(slices.Values(want))), compareDevices); !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -128,10 +128,7 @@ func (d *drawing) hosts() (hosts []hostLanes) {
 		last.devices = append(last.devices, lane)
 	}
 	for i := range hosts {
-		slices.SortFunc(hosts[i].devices, func(a, b wire.DeviceTimeline) int {
-			x, y := a.DeviceID, b.DeviceID
-			return cmp.Or(cmp.Compare(strings.TrimRight(x, "0123456789"), strings.TrimRight(y, "0123456789")), len(x)-len(y), cmp.Compare(x, y))
-		})
+		slices.SortFunc(hosts[i].devices, func(a, b wire.DeviceTimeline) int { return compareDevices(a.DeviceID, b.DeviceID) })
 		hosts[i].bars = d.bars(hosts[i].devices)
 	}
 	return hosts

@@ -182,12 +182,16 @@ func (a activity) groupsOf(devices []wire.DeviceView, now time.Time) (groups []d
 	return groups
 }
 
-// byNumber sorts gpu2 before gpu10, and parts in the place of their GPU.
-func byNumber(a, b wire.DeviceView) int {
+func byNumber(a, b wire.DeviceView) int { return compareDevices(a.Device.ID, b.Device.ID) }
+
+// compareDevices orders the IDs of a host's devices: gpu2 before gpu10, and parts in the place of
+// their GPU.
+func compareDevices(a, b string) int {
 	const digits = "0123456789"
 	numerically := func(x, y string) int { return cmp.Or(len(x)-len(y), strings.Compare(x, y)) }
-	x, y := cmp.Or(a.PartOf, a.Device.ID), cmp.Or(b.PartOf, b.Device.ID)
-	return cmp.Or(strings.Compare(strings.TrimRight(x, digits), strings.TrimRight(y, digits)), numerically(x, y), numerically(a.Device.Name, b.Device.Name))
+	x, _ := model.GPUOf(a)
+	y, _ := model.GPUOf(b)
+	return cmp.Or(strings.Compare(strings.TrimRight(x, digits), strings.TrimRight(y, digits)), numerically(x, y), numerically(a, b))
 }
 
 // inventory returns the hardware of devices, such as "8 × NVIDIA H200, 140.4 GiB", and whether all are the same.

@@ -100,6 +100,13 @@ func TestStatusCountsPartsApartFromWholeGPUs(t *testing.T) {
 	}
 }
 
+func TestDescribeShowsTheTimeLimitOfADevice(t *testing.T) {
+	var out strings.Builder
+	if err := describe.PrintDevice(&out, &wire.Describe{MaxRuntimeSeconds: 1800}, time.Now(), false); err != nil || !strings.Contains(out.String(), "30m") {
+		t.Errorf("output %q, error %v; want the limit of 30m", out.String(), err)
+	}
+}
+
 func TestAJobThatOutgrewItsPartIsAdvisedASizeThatExists(t *testing.T) {
 	for _, c := range []struct {
 		name, selector    string

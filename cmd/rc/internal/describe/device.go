@@ -46,6 +46,9 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 	if d.Suspect != "" {
 		_, _ = fmt.Fprintf(w, "may be faulty: %s\nuntil a job succeeds on it, it is assigned only if no other device is free\nafter a failure, that user's queued jobs avoid it for 5 minutes\nreset it with: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
 	}
+	if d.MaxRuntimeSeconds != 0 {
+		_, _ = fmt.Fprintf(w, "its jobs have a time limit of at most %s\n", model.Seconds(d.MaxRuntimeSeconds))
+	}
 	if d.PartOf != "" {
 		_, _ = fmt.Fprintf(w, "as a part of %s, it runs only jobs that use --vram or name it with -d\n", human.Clean(d.PartOf))
 	}
