@@ -67,8 +67,8 @@ type GPULoad struct {
 	MemorySize uint64  `cbor:"3,keyasint,omitempty" json:"memory_size,omitempty"`
 }
 
-// DividedText is the error message for the ID of a divided GPU in place of a device. part is the ID
-// of one of its parts.
+// DividedText returns the error message for a request that names a divided GPU instead of a device.
+// part is the ID of one of its parts.
 func DividedText(gpu, part string) string {
 	return fmt.Sprintf("%s is divided into parts; name one of them, such as %s", gpu, part)
 }

@@ -25,8 +25,8 @@ type Status struct {
 	// Problems are the conditions that an operator should look at, the most important first.
 	Problems []Problem    `json:"problems"`
 	Devices  DeviceCounts `json:"devices"`
-	// Divided counts the parts of divided GPUs apart from the other Devices. It is omitted if there
-	// are no parts.
+	// Divided splits Devices into whole devices and parts of GPUs. It is omitted if there are no
+	// parts.
 	Divided  *DividedCounts `json:"divided,omitempty"`
 	Queued   int            `json:"queued"`              // jobs in the queue
 	NextFree *NextFree      `json:"next_free,omitempty"` // omitted if no busy device has a time limit

@@ -29,7 +29,7 @@ var cardSizes sync.Map
 func deviceMemory(d wire.DeviceView) string {
 	label := effectiveLabel(d, GPULabel)
 	if d.PartOf != "" {
-		return label // it is exact
+		return label // a part has no advertised size to round to
 	}
 	size, known := cardSizes.Load(label)
 	if !known {
@@ -91,8 +91,8 @@ func Assignment(job *wire.Job) string {
 	return "assigned to " + DevicesWithCards(job) + InheritedLimit(job)
 }
 
-// InheritedLimit returns a clause with the time limit that a job has received from its devices, or
-// "". The user did not state that limit, and would otherwise learn of it when the job is killed.
+// InheritedLimit returns a clause with the time limit that a job inherited from its devices, or "".
+// The user did not state that limit, and would otherwise learn of it only when the job is killed.
 func InheritedLimit(job *wire.Job) string {
 	if !job.LimitOfDevice {
 		return ""

@@ -196,8 +196,8 @@ func (c Finder) adviseCard(ctx context.Context, j *wire.Job, problem cardError) 
 	return nil
 }
 
-// usableSelector returns a selector with the terms and the guards that matter, or "" if the job
-// could not run with it.
+// usableSelector returns a selector made of the terms and of those guards that exclude a device. It
+// returns "" if the job could not run with that selector.
 func (c Finder) usableSelector(ctx context.Context, j *wire.Job, terms, guards []string) string {
 	if terms == nil {
 		terms = []string{describe.GPULabel}
@@ -255,7 +255,7 @@ func (e cardError) largerCard(card wire.Card) cure {
 		replaces: []string{describe.GPULabel},
 	}
 	if e.statesVRAM || card.Part {
-		// The job would have needed more than it had reached, so prefer a size with headroom.
+		// The job died before its peak, so prefer a size with headroom.
 		out.better, out.terms = "more GPU memory", nil
 		out.vramGiB = []int64{max(2*card.MemoryGiB, tooSmall+1), tooSmall + 1}
 	}

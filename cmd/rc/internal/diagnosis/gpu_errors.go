@@ -55,8 +55,8 @@ func (q *inquiry) unsuitableGPU() Diagnosis {
 	return Diagnosis{Cause: UnsuitableGPU, gpu: found}
 }
 
-// outgrewPart reports whether a job was killed for the GPU memory that it used on a part of a GPU.
-// Its code is the same as for host memory.
+// outgrewPart reports whether a job was killed for exceeding its part of a GPU. The end code is the
+// same as for host memory, so the job's peak GPU memory decides.
 func outgrewPart(j *wire.Job) bool {
 	if j.Code != model.EndOutOfMemory.String() || len(j.Cards) == 0 || j.Used == nil {
 		return false

@@ -67,7 +67,7 @@ func (c Cluster) ResolveDevice(ctx context.Context, id string) (string, error) {
 	return "", &failure.Usage{Text: fmt.Sprintf("%q matches several devices (%s); use a longer prefix", id, strings.Join(fit[:min(len(fit), MaxNamed)], ", "))}
 }
 
-// checkUndivided returns an error if id is not among the devices, but parts of that GPU are.
+// checkUndivided returns an error if id names a divided GPU, which is not a device itself.
 func checkUndivided(id string, devices []wire.DeviceView) error {
 	part := slices.IndexFunc(devices, func(d wire.DeviceView) bool { return d.PartOf == id })
 	if part < 0 || slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return d.Device.ID == id }) {
