@@ -196,7 +196,14 @@ func TestAServiceThatOutgrowsItsPartIsKilledDespiteAnOpenRequest(t *testing.T) {
 	h.startOn("gpu0-1of4", webServer(t))
 	open := h.admitted(t)
 	defer open.End()
-	h.allocate(h.handleOf(key{1, 1}).Status().Job.PID, 20000)
+	handle := h.handleOf(key{1, 1})
+	h.allocate(handle.Status().Job.PID, 20000)
+	await.True(t, "the decision to kill", func() bool { j := h.Jobs()[0]; return j.Killing || j.Phase == wire.PhaseEnded })
+	func() {
+		h.agent.mu.Lock() // blocks the kill that follows the wait for requests
+		defer h.agent.mu.Unlock()
+		await.True(t, "the end of the service", func() bool { return handle.Status().Phase == shim.Ended })
+	}()
 	if o := h.awaitOutcome(t, key{1, 1}); o.End != model.EndOutOfMemory {
 		t.Errorf("outcome %+v, want out of memory", o)
 	}
