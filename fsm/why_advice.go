@@ -7,7 +7,6 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/model/selector"
 	"rcd/scheduler"
 )
 
@@ -42,7 +41,7 @@ type Advice struct {
 	// InPlace is set if a command.JobChange can apply the advice. Otherwise, a queued job must be
 	// canceled and resubmitted.
 	InPlace bool
-	// Again is set with VRAMBytes if the canceled job can be resubmitted from its row alone.
+	// Again is set with VRAMBytes if the canceled job can be resubmitted without its client.
 	Again bool
 }
 
@@ -202,26 +201,24 @@ func (a *adviser) smaller() (count, hosts []Advice) {
 	return count, hosts
 }
 
-// sharing returns the variants that state less GPU memory, so that the job fits in a part of a GPU.
-// There is one for each size of part, the largest first.
+// sharing returns a variant for each size of GPU part, the largest first. A job that has stated its
+// GPU memory gets none, because it would be killed on a smaller part.
 func (a *adviser) sharing() (variants []Advice) {
 	j := a.job
-	if j.Pinned != "" || j.NoGPU || j.PerHost() > 1 || j.Hosts > 1 {
+	if j.VRAMBytes != 0 || j.Pinned != "" || j.NoGPU || j.PerHost() > 1 || j.Hosts > 1 {
 		return nil
 	}
 	var sizes []int64
 	for _, d := range a.v.devices.scan {
-		if memory, ok := d.Label("vram"); ok && d.IsPart() {
-			sizes = append(sizes, selector.NewValue(memory).CardBytes())
+		if d.IsPart() && vramOf(d) > 0 {
+			sizes = append(sizes, vramOf(d))
 		}
 	}
 	slices.Sort(sizes)
 	needsClient := j.Files || j.Stdio != model.StdioLogs || j.OwnProgram()
 	again := j.Number != forecastJob && j.Kind == model.KindJob && !needsClient
 	for _, size := range slices.Backward(slices.Compact(sizes)) {
-		if size > 0 && (j.VRAMBytes == 0 || size < j.VRAMBytes) {
-			variants = append(variants, Advice{VRAMBytes: size, Again: again})
-		}
+		variants = append(variants, Advice{VRAMBytes: size, Again: again})
 	}
 	return variants
 }

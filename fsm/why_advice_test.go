@@ -84,7 +84,7 @@ func TestAdviceNamesTheLargestFreePart(t *testing.T) {
 	l.wantOn(l.queued(needing(30)), "box:gpu1-1of2")
 	l.wantOn(l.queued(needing(30)), "box:gpu1-2of2")
 	l.wantAdvice(selecting("vram>=40G"), AdviceLimits{})
-	l.wantAdvice(needing(30), AdviceLimits{}, Advice{VRAMBytes: 19 << 30})
+	l.wantAdvice(needing(30), AdviceLimits{}) // a smaller part would get it killed
 
 	hold := selecting("vram")
 	hold.Kind, hold.Command, hold.MaxRuntimeS = model.KindHold, nil, hourS
