@@ -35,6 +35,8 @@ type host struct {
 	faults  []string       // devices with a fault that no leader has acked
 	frozen  time.Duration  // disk writes block until then
 	stuck   []func()       // work that waits for the disk, in order
+	// preparesOnly is true for the ranks that were ordered while rank 0 had not started.
+	preparesOnly map[model.JobRef]bool
 	// retiredAlive: an operator has retired the host while its jobs may still run, because its
 	// agent still supervises them.
 	retiredAlive bool
@@ -86,7 +88,8 @@ type job struct {
 func newHost(w *World, i int) *host {
 	h := &host{
 		w: w, name: fmt.Sprintf("h%d", i+1), rack: fmt.Sprintf("r%d", i%2+1),
-		cutIn: map[*node]time.Duration{}, cutOut: map[*node]time.Duration{}, parts: map[string]int{},
+		cutIn: map[*node]time.Duration{}, cutOut: map[*node]time.Duration{},
+		parts: map[string]int{}, preparesOnly: map[model.JobRef]bool{},
 		manual: w.rng.IntN(6) == 0, container: w.rng.IntN(4) == 0,
 	}
 	for range 1 + w.rng.IntN(3) {

@@ -65,6 +65,7 @@ func (h *host) failFetch(j *job) {
 func (s *session) orderTogether(desired []rc.Desired) {
 	for i, d := range desired {
 		if len(d.FetchesWith) > 0 && s.h.serves() {
+			s.h.preparesOnly[model.JobRef{Job: d.Job, Lease: d.Lease}] = d.Waiting
 			desired[i].Waiting = false
 		}
 	}
@@ -73,7 +74,7 @@ func (s *session) orderTogether(desired []rc.Desired) {
 // awaitsRanks stands for wire.StartJob.PrepareOnly: rank 0 starts when all have their files, and then the others.
 func (h *host) awaitsRanks(j *job) bool {
 	if len(j.together) == 0 {
-		return false
+		return h.preparesOnly[j.key] // its order arrived after the job had returned to the queue
 	}
 	if first := j.together[0]; first.Number != j.key.Job {
 		return h.w.checker.attemptAt(first.Lease) == 0
