@@ -97,7 +97,7 @@ func (t *txn) placedByLost(ref model.JobRef) bool {
 // placed there.
 func (t *txn) overtaken(b *command.AgentRegister, l *model.Lease) bool {
 	collides := func(id string) bool {
-		isPart := declaresPart(b, strings.TrimPrefix(id, model.DeviceID(b.Host, "")))
+		isPart := listsPart(b, strings.TrimPrefix(id, model.DeviceID(b.Host, "")))
 		return slices.ContainsFunc(l.Devices, func(leased string) bool {
 			return leased == id || (isPart || t.mustDevice(leased).IsPart()) && namesOverlap(leased, id)
 		})
@@ -138,7 +138,7 @@ func (t *txn) adopt(b *command.AgentRegister) {
 				t.adoptInside(l, refs[:n])
 			}
 		} else if len(devices) > 0 {
-			t.addDividedGPUs(b, refs[0].Lease)
+			t.addSuperseded(b, refs[0].Lease)
 			if !slices.ContainsFunc(devices, t.isOccupied) {
 				t.adoptLease(b.Host, refs[:n], devices)
 			}
@@ -147,8 +147,9 @@ func (t *txn) adopt(b *command.AgentRegister) {
 	}
 }
 
-// addDividedGPUs adds undeclared rows for the GPUs that started a lease before they were divided.
-func (t *txn) addDividedGPUs(b *command.AgentRegister, lease uint64) {
+// addSuperseded adds absent rows for the GPUs and parts that started a lease before the number of
+// parts changed.
+func (t *txn) addSuperseded(b *command.AgentRegister, lease uint64) {
 	for i := range b.Devices {
 		if d := &b.Devices[i]; d.Begun == lease && t.deviceOf(b.Host, d.Name) == nil {
 			t.markAbsent(t.mustDevice(t.declareDevice(b, d, leftovers{})))

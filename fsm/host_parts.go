@@ -11,7 +11,7 @@ import (
 // The parts of a divided GPU are ordinary rows in the device table, and the GPU itself has no row.
 // When an operator changes the number of parts, the old and the new rows overlap
 // (model.Device.Overlaps). An old row stays for as long as it has a lease, and blocks the new ones.
-// It is then retired, and they inherit its quarantine.
+// When the lease ends, the old row is retired and the new ones inherit its quarantine.
 
 // DevicesOfGPU returns the device with this ID, if it exists, and the parts of the GPU with this
 // ID, sorted by ID. The caller owns the slice.
@@ -59,9 +59,21 @@ func namesOverlap(a, b string) bool {
 	return gpuA == gpuB && partsA != partsB
 }
 
-// declaresPart reports whether a registration lists a part with this name.
+// declaresPart reports whether a registration offers a part with this name.
 func declaresPart(b *command.AgentRegister, name string) bool {
 	return slices.ContainsFunc(b.Parts, func(part model.DeviceSpec) bool { return part.Name == name })
+}
+
+// isFormerPart reports whether a registration lists this name among a GPU's former parts.
+func isFormerPart(b *command.AgentRegister, name string) bool {
+	return slices.ContainsFunc(b.Devices, func(gpu model.DeviceSpec) bool {
+		return slices.ContainsFunc(gpu.FormerParts, func(part model.FormerPart) bool { return part.Name == name })
+	})
+}
+
+// listsPart reports whether a registration has a current or former part with this name.
+func listsPart(b *command.AgentRegister, name string) bool {
+	return declaresPart(b, name) || isFormerPart(b, name)
 }
 
 // divides reports whether a registration lists parts of the GPU with this name.
@@ -101,17 +113,26 @@ func (t *txn) checkParts(b *command.AgentRegister, isWhole func(name string) boo
 	return outcome{}
 }
 
+// checkFormerParts rejects a registration unless each former part belongs to its GPU, is listed
+// once, and is no longer offered. isWhole is as in checkParts.
+func checkFormerParts(b *command.AgentRegister, isWhole func(name string) bool) outcome {
+	for _, d := range b.Devices {
+		for i, part := range d.FormerParts {
+			gpu, n := model.GPUOf(part.Name)
+			repeated := slices.ContainsFunc(d.FormerParts[:i], func(other model.FormerPart) bool { return other.Name == part.Name })
+			offered := isWhole(part.Name) || declaresPart(b, part.Name)
+			if gpu != d.Name || n == 1 || repeated || offered {
+				return reject(command.BadRequest, "%q is not a former part of %q, or is listed twice; omit it", short(part.Name), short(d.Name))
+			}
+		}
+	}
+	return outcome{}
+}
+
 // declaresWhole reports whether a host currently offers an undivided device with this name.
 func (v *View) declaresWhole(host, name string) bool {
 	d := v.devices.get(model.DeviceID(host, name))
 	return d != nil && d.Host == host && !d.Absent && !d.IsPart()
-}
-
-// isOtherNameOfGPU reports whether a name without a row refers to a registered GPU. A host reports
-// both a divided GPU and its parts, because it does not know which of them have rows.
-func (v *View) isOtherNameOfGPU(host, name string) bool {
-	gpu, _ := model.GPUOf(name)
-	return v.meta.Feature >= command.LevelParts && (v.hasDeviceOrParts(host, name) || v.hasDeviceOrParts(host, gpu))
 }
 
 // LacksParts reports whether the GPU of one of a registered agent's parts is still offered whole,
@@ -143,8 +164,8 @@ func (t *txn) addMissing(b *command.AgentRegister) outcome {
 	return outcome{}
 }
 
-// addParts replaces whole GPUs with their parts. The row of each GPU already reflects the jobs that
-// may have left processes on it, and settleParts passes that on.
+// addParts replaces whole GPUs with their parts. It need not look for leftovers: a GPU that may have
+// any is already in quarantine, which settleParts passes on to its parts.
 func (t *txn) addParts(b *command.AgentRegister) {
 	for i := range b.Parts {
 		if gpu, _ := model.GPUOf(b.Parts[i].Name); t.declaresWhole(b.Host, gpu) {
@@ -159,7 +180,7 @@ func (t *txn) addParts(b *command.AgentRegister) {
 	t.addReportedFaults(b)
 }
 
-// withPartLabel returns the labels that a host reported, with model.PartLabel only if isPart.
+// withPartLabel returns a host's labels with model.PartLabel added if isPart, and otherwise removed.
 func (t *txn) withPartLabel(labels []model.KV, isPart bool) []model.KV {
 	if t.meta.Feature < command.LevelParts {
 		return labels
@@ -181,8 +202,8 @@ func (v *View) inheritedLabels(d *model.Device) []model.Label {
 	return slices.DeleteFunc(slices.Clone(old.Detected), func(l model.Label) bool { return strings.Contains(l.Key, "vram") })
 }
 
-// noteParts marks a host for settleParts when it declares other devices, or when the lease of an
-// undeclared device changes. old is nil for a new device.
+// noteParts marks a host for settleParts when its set of declared devices changes, or the lease of
+// an absent device does. old is nil for a new device.
 func (t *txn) noteParts(old, now *model.Device) {
 	changed := old == nil || old.Absent != now.Absent || (now.Absent && old.Lease != now.Lease)
 	if changed && t.meta.Feature >= command.LevelParts {
@@ -215,7 +236,7 @@ func (t *txn) settleParts() {
 // retireSuperseded removes a device, and passes its quarantine on to the devices that replace it.
 // Dividing a GPU differently neither repairs it nor ends the processes on it (invariant 7).
 func (t *txn) retireSuperseded(id string) {
-	t.retryAll() // so that those pinned to it end
+	t.retryAll() // requeue pending retries first, so that those pinned to the device end too
 	old := t.mustDevice(id)
 	gpu, _ := old.GPU()
 	reason := "its device " + id + " no longer exists, because the parts of " + gpu + " were changed"
@@ -241,8 +262,8 @@ func (t *txn) retireSuperseded(id string) {
 	}
 }
 
-// faultsOfSuperseded returns the faults in a late result that name a retired device of the job
-// which d has replaced.
+// faultsOfSuperseded returns the faults that a late result reports for a retired device that d has
+// replaced.
 func (v *View) faultsOfSuperseded(d *model.Device, b *command.JobFinish, j *model.Job) (faults []model.Fault) {
 	for _, id := range j.Devices {
 		if v.meta.Feature >= command.LevelParts && v.devices.get(id) == nil && namesOverlap(id, d.ID) {
@@ -253,15 +274,15 @@ func (v *View) faultsOfSuperseded(d *model.Device, b *command.JobFinish, j *mode
 	return faults
 }
 
-// concernsGPU reports whether a fault affects a whole GPU. What a job has left behind affects only
-// the part that it ran on.
+// concernsGPU reports whether a fault affects a whole GPU. A job's leftovers affect only the part
+// that it ran on.
 func concernsGPU(f model.Fault) bool {
 	return f.Check != model.CheckLeftovers && f.Check != model.CheckProcesses
 }
 
-// addSharedFaults is addFaults for a report of a host or an operator. It also stores the other
-// devices of the GPU with the faults that concern them, before they can get a job. The host reports
-// a fault for each part, so a part that has one with the same check needs no copy.
+// addSharedFaults is like addFaults, but also copies each fault that affects the whole GPU to the
+// GPU's other devices, so that they get no job in the meantime. It skips devices that already have a
+// fault with the same check, because the host reports the fault for each part. The caller stores d.
 func (t *txn) addSharedFaults(d *model.Device, faults ...model.Fault) {
 	t.addFaults(d, faults...)
 	for _, f := range faults {

@@ -158,22 +158,57 @@ func TestALostJobKeepsTheNewPartsOutOfService(t *testing.T) {
 	}
 }
 
-func TestAJobOnAWholeGPUIsAdoptedAfterTheGPUWasDivided(t *testing.T) {
-	l := began(t)
-	l.ok(registerDivided("i1", 2))
-	onPart := l.queued(needing(10))
-	l.ok(started(onPart, "i1"))
-	next := l.elsewhere(contents(t, l.m), false)
+// TestARestoreAdoptsAJobInAnyDivision restores a backup with a lease on a GPU. After the backup, a
+// later job got the GPU or a part of it, and still runs.
+func TestARestoreAdoptsAJobInAnyDivision(t *testing.T) {
+	for _, parts := range [][3]int{{2, 1, 2}, {1, 2, 2}, {1, 2, 1}, {2, 2, 4}, {2, 3, 4}, {2, 2, 1}} {
+		for _, begun := range []bool{true, false} {
+			t.Run(fmt.Sprint(parts, begun), func(t *testing.T) {
+				atBackup, ofJob, now := parts[0], parts[1], parts[2]
+				l := began(t)
+				l.ok(registerDivided("i1", atBackup))
+				earlier := l.queued(needing(10))
+				b := registerDivided("i2", now)
+				if begun {
+					l.ok(started(earlier, "i1"))
+					setBegun(b, model.PartNames("gpu0", atBackup)[0], earlier.Lease)
+				}
+				next := l.elsewhere(contents(t, l.m), true)
 
-	// After the backup, that job ended, another got the whole GPU, and the GPU was divided again.
-	b := registerDivided("i2", 2)
-	b.Jobs = []model.JobRef{{Job: 9, Lease: 9}}
-	b.Devices[0].Begun, b.Parts[0].Begun = 9, onPart.Lease
-	next.ok(b)
-	next.wantJob(9, model.JobRunning)
-	next.wantJob(onPart.Number, model.JobLost)
-	if d := next.device("box:gpu0-2of2"); d.BlockedBy != "box:gpu0" {
-		t.Errorf("the part is blocked by %q", d.BlockedBy)
+				name := model.PartNames("gpu0", ofJob)[0]
+				b.Jobs = []model.JobRef{{Job: 9, Lease: 9}}
+				setBegun(b, name, 9)
+				next.ok(b)
+				if next.job(9) == nil {
+					t.Fatal("the job was not adopted")
+				}
+				adopted := next.wantOn(next.wantJob(9, model.JobRunning), "box:"+name)
+				next.wantJob(earlier.Number, model.JobLost)
+				waiting := next.queued(needing(10))
+				if waits := waiting.State == model.JobQueued; waits != (ofJob != now) {
+					t.Fatalf("a new job is %s on %v", waiting.State, waiting.Devices)
+				}
+				next.ok(exited(adopted, "i2", 0))
+				next.wantJob(waiting.Number, model.JobAssigned)
+				if devices := next.m.View().Devices(); len(devices) != now {
+					t.Errorf("%d devices are left, want %d", len(devices), now)
+				}
+			})
+		}
+	}
+}
+
+// setBegun adds a lease that gpu0 or one of its parts has started to a registration.
+func setBegun(b *command.AgentRegister, name string, lease uint64) {
+	gpu := &b.Devices[0]
+	switch i := slices.IndexFunc(b.Parts, func(part model.DeviceSpec) bool { return part.Name == name }); {
+	case name == gpu.Name:
+		gpu.Begun = lease
+	case i >= 0:
+		b.Parts[i].Begun = lease
+	default:
+		gpu.FormerParts = slices.DeleteFunc(gpu.FormerParts, func(part model.FormerPart) bool { return part.Name == name })
+		gpu.FormerParts = append(gpu.FormerParts, model.FormerPart{Name: name, Begun: lease})
 	}
 }
 
@@ -187,7 +222,7 @@ func TestOnlyTheLeaseTableMakesADeviceAPart(t *testing.T) {
 	}
 
 	l.ok(registerDivided("i1", 2))
-	l.ok(&command.LabelsReplace{Host: "box", Instance: "i1", Source: model.Declared, Sets: []model.DeviceLabels{{Name: "gpu0"}, {Name: "gpu0-1of2"}}})
+	l.ok(&command.LabelsReplace{Host: "box", Instance: "i1", Source: model.Declared, Sets: []model.DeviceLabels{{Name: "gpu0-1of2"}}})
 	if d := l.device("box:gpu0-1of2"); !d.IsPart() || len(d.Declared) != 1 {
 		t.Errorf("after a report without labels, the part has %v", d.Declared)
 	}
@@ -202,6 +237,11 @@ func TestInvalidPartsAreRefused(t *testing.T) {
 		func(b *command.AgentRegister) { b.Parts[0].Name = "gpu0" },
 		func(b *command.AgentRegister) { b.Devices = nil },
 		func(b *command.AgentRegister) { b.Devices = append(b.Devices, b.Parts[1]) },
+		func(b *command.AgentRegister) { b.Devices[0].FormerParts = []model.FormerPart{{Name: "gpu0-1of2"}} },
+		func(b *command.AgentRegister) { b.Devices[0].FormerParts = []model.FormerPart{{Name: "gpu1-1of4"}} },
+		func(b *command.AgentRegister) {
+			b.Devices[0].FormerParts = []model.FormerPart{{Name: "gpu0-1of4"}, {Name: "gpu0-1of4"}}
+		},
 	} {
 		b := registerDivided("i1", 2)
 		damage(b)

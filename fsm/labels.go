@@ -21,7 +21,7 @@ func (t *txn) labelsReplace(b *command.LabelsReplace) outcome {
 	names := make([]string, 0, len(b.Sets))
 	for i := range b.Sets {
 		set := &b.Sets[i]
-		if t.deviceOf(b.Host, set.Name) == nil && !t.isOtherNameOfGPU(b.Host, set.Name) {
+		if t.deviceOf(b.Host, set.Name) == nil {
 			return reject(command.DeviceNotFound, "host %q has not registered device %q; register it first", b.Host, short(set.Name))
 		}
 		if a := t.checkLabels(set.Name, set.Labels, t.labelsKept(b.Host, set.Name, b.Source)); a.Code != command.OK {
@@ -35,15 +35,11 @@ func (t *txn) labelsReplace(b *command.LabelsReplace) outcome {
 	}
 	t.recordContact(b.Host)
 	for i := range b.Sets {
-		d := t.deviceOf(b.Host, b.Sets[i].Name)
-		if d == nil {
-			continue
-		}
-		row := *d
+		row := *t.mustDevice(model.DeviceID(b.Host, b.Sets[i].Name))
 		if b.Source == model.Detected {
 			row.Detected = t.labels(t.withPartLabel(b.Sets[i].Labels, false))
 		} else {
-			row.Declared = t.labels(t.withPartLabel(withSlotLabel(row.Name, b.Sets[i].Labels), d.IsPart()))
+			row.Declared = t.labels(t.withPartLabel(withSlotLabel(row.Name, b.Sets[i].Labels), row.IsPart()))
 		}
 		t.putDevice(row)
 	}

@@ -111,6 +111,9 @@ func (t *txn) checkRegistration(b *command.AgentRegister) outcome {
 	if a := t.checkParts(b, declared); a.Code != command.OK {
 		return a
 	}
+	if a := checkFormerParts(b, declared); a.Code != command.OK {
+		return a
+	}
 	rows := int64(len(names))
 	present := map[string]bool{} // never iterated; a divided GPU counts once
 	for _, d := range withoutSlots(t.DevicesOn(b.Host)) {
@@ -127,7 +130,7 @@ func (t *txn) checkRegistration(b *command.AgentRegister) outcome {
 	return t.checkSlots(b)
 }
 
-// gpuName returns the name of the GPU of a part, and the own name of any other device.
+// gpuName returns the name of the GPU of a part, or the device's own name if it is not a part.
 func gpuName(d *model.Device) string {
 	if !d.IsPart() {
 		return d.Name
@@ -136,14 +139,16 @@ func gpuName(d *model.Device) string {
 	return name
 }
 
-// withAllDevices returns a validated registration with its slots and parts added to Devices. The
-// divided GPUs stay there, because they may have started a lease. It does not modify b.
+// withAllDevices returns a copy of a validated registration whose Devices has every name under
+// which the host may have started a lease: whole GPUs, current and former parts, and slots.
 func withAllDevices(b *command.AgentRegister) *command.AgentRegister {
-	if len(b.Slots)+len(b.Parts) == 0 {
-		return b
-	}
 	all := *b
 	all.Devices, all.Slots = slices.Concat(b.Devices, b.Parts, b.Slots), nil
+	for _, gpu := range b.Devices {
+		for _, part := range gpu.FormerParts {
+			all.Devices = append(all.Devices, model.DeviceSpec{Name: part.Name, Begun: part.Begun, KeepDetected: true})
+		}
+	}
 	return &all
 }
 
@@ -184,11 +189,11 @@ func (t *txn) reconcileLeases(b *command.AgentRegister, rebooted, lost bool) {
 		e = ending{end: model.EndHostLost, reason: "its host rebooted", origin: model.OriginHost}
 	}
 	for _, l := range t.LeasesOn(b.Host) {
-		if !l.Begun && !begunBy(b, l) {
-			continue
-		}
 		if lost && t.overtaken(b, l) {
 			t.endOvertaken(l)
+			continue
+		}
+		if !l.Begun && !begunBy(b, l) {
 			continue
 		}
 		if lost && begunBy(b, l) {
@@ -233,7 +238,7 @@ func (t *txn) declareDevices(b *command.AgentRegister) {
 	declared := make([]string, 0, len(b.Devices))
 	left := t.leftoversOn(b.Host, b.Jobs)
 	for i := range b.Devices {
-		if !divides(b, b.Devices[i].Name) {
+		if name := b.Devices[i].Name; !divides(b, name) && !isFormerPart(b, name) {
 			declared = append(declared, t.declareDevice(b, &b.Devices[i], left))
 		}
 	}
@@ -268,7 +273,7 @@ func (t *txn) declareDevice(b *command.AgentRegister, spec *model.DeviceSpec, le
 	row.Drain = t.agents.get(b.Host).Drain
 	row.MaxRuntimeS = spec.MaxRuntimeS
 	declared := withSlotLabel(spec.Name, withProtocol(spec.Declared, b.Protocol))
-	row.Declared = t.labels(t.withPartLabel(declared, declaresPart(b, spec.Name)))
+	row.Declared = t.labels(t.withPartLabel(declared, listsPart(b, spec.Name)))
 	if !spec.KeepDetected {
 		row.Detected = t.labels(t.withPartLabel(spec.Detected, false))
 	} else if old == nil {

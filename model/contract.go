@@ -273,6 +273,15 @@ type DeviceSpec struct {
 	KeepDetected bool `cbor:"5,keyasint"`
 	// Begun is the highest lease number that the host has started on this device.
 	Begun uint64 `cbor:"6,keyasint"`
+	// FormerParts are the parts of this GPU that started a lease before it was divided differently.
+	// A restored lease table needs them to adopt the jobs that still run there.
+	FormerParts []FormerPart `cbor:"1490,keyasint,omitempty"`
+}
+
+// FormerPart is a part of a GPU that its host no longer offers.
+type FormerPart struct {
+	Name  string `cbor:"1,keyasint"`
+	Begun uint64 `cbor:"2,keyasint"` // as in DeviceSpec
 }
 
 // DeviceLabels is the complete set of labels of one device from one source.

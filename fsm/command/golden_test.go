@@ -102,7 +102,7 @@ var fieldLevels = map[string]uint32{
 	"Outcome.DiskFull": 10,
 	"JobSpec.Umask":    11,
 
-	"JobSpec.VRAMBytes": 11, "AgentRegister.Parts": 11, "AgentRegister.OnlyParts": 11,
+	"JobSpec.VRAMBytes": 11, "AgentRegister.Parts": 11, "AgentRegister.OnlyParts": 11, "DeviceSpec.FormerParts": 11,
 
 	"TokenCreate.SameUser": 11, "PersonSet.SameUser": 11,
 	"ResultsFetched.Bundle": 11,

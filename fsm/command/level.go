@@ -197,6 +197,7 @@ var additions = levelTable{
 	reportAt(LevelSlots, func(b *AgentRegister) bool { return b.OnlySlots }, func(b *AgentRegister) { b.OnlySlots = false }),
 	reportAt(LevelParts, func(b *AgentRegister) bool { return len(b.Parts) > 0 }, func(b *AgentRegister) { b.Parts = nil }),
 	reportAt(LevelParts, func(b *AgentRegister) bool { return b.OnlyParts }, func(b *AgentRegister) { b.OnlyParts = false }),
+	reportAt(LevelParts, hasFormerParts, removeFormerParts),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Faults) > 0 }, func(b *AgentRegister) { b.Faults = nil }),
 	reportAt(levelHardware, func(b *AgentRegister) bool { return len(b.Replaced) > 0 }, func(b *AgentRegister) { b.Replaced = nil }),
 
@@ -308,6 +309,19 @@ func reportAt[B any](level uint32, isSet func(*B) bool, remove func(*B)) additio
 	row := fieldAt(level, isSet)
 	row.remove = func(body any) { remove(body.(*B)) }
 	return row
+}
+
+func hasFormerParts(b *AgentRegister) bool {
+	return slices.ContainsFunc(slices.Concat(b.Devices, b.Slots), func(d model.DeviceSpec) bool { return len(d.FormerParts) > 0 })
+}
+
+func removeFormerParts(b *AgentRegister) {
+	b.Devices, b.Slots = slices.Clone(b.Devices), slices.Clone(b.Slots)
+	for _, specs := range [][]model.DeviceSpec{b.Devices, b.Slots} {
+		for i := range specs {
+			specs[i].FormerParts = nil
+		}
+	}
 }
 
 func removeConditions(b *JobFinish) {
