@@ -13,7 +13,7 @@ import (
 
 // capacityOf returns 1 if a device counts toward capacity, and otherwise 0. Quarantined devices
 // count, as do leased devices that their host no longer declares. A part counts as one device, as in
-// usage, but not while the device that it replaces still counts.
+// usage. A blocked device does not count, because the device that it replaces still does.
 func capacityOf(d *model.Device) int64 {
 	if d == nil || d.IsSlot() || d.BlockedBy != "" {
 		return 0

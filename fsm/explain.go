@@ -29,7 +29,7 @@ type ExplainedDevice struct {
 	WaitDevice
 	CeilingS  int64 // 0: none
 	Tolerates bool  // allows the runtime
-	// ShortJobsOnly: the job skips the device, because it states no time limit.
+	// ShortJobsOnly is set if the job skips the device because the job states no time limit.
 	ShortJobsOnly bool
 }
 

@@ -9,8 +9,8 @@ import (
 	"rcd/scheduler"
 )
 
-// This file repeats the scheduler's rule for short GPUs (scheduler/time_limits.go) for the code
-// that has only a view. TestSurveysAgreeWithTheScheduler compares the two.
+// This file repeats the scheduler's rule for short GPUs (scheduler/time_limits.go) for code that
+// has only a View. TestSurveysAgreeWithTheScheduler compares the two.
 
 // levelTimeLimits is the feature level from which a job without a time limit prefers the longest
 // ceiling, and skips short GPUs.

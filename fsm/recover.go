@@ -99,7 +99,7 @@ func (v *View) awaitsProof(d *model.Device) bool {
 type leftovers struct {
 	all     bool // one of the jobs may be on any device of the host
 	devices []string
-	parts   bool // the GPUs may have been divided differently since
+	parts   bool // also match other divisions of the same GPUs
 }
 
 func (l leftovers) has(device string) bool {

@@ -18,8 +18,8 @@ func vramOf(d *model.Device) int64 {
 	return selector.NewValue(label).CardBytes()
 }
 
-// checkVRAM rejects a job if one of the given devices is too small for it, or is a part and not its
-// only device. The devices must exist.
+// checkVRAM rejects a job if one of the given devices is too small for it, or if they combine a part
+// with another device. The devices must exist.
 func (t *txn) checkVRAM(devices []string, s *model.JobSpec) outcome {
 	for _, id := range devices {
 		d := t.mustDevice(id)
@@ -43,8 +43,8 @@ func (v *View) hasVRAM(d *model.Device, bytes int64) bool {
 	return err == nil && parsed.WithParts().Match(d.Label)
 }
 
-// usableVRAM formats the size of a device that is too small for a request. The advertised size
-// counts only for whole numbers of GiB, so it can be above the request.
+// usableVRAM formats the size of a device that is too small for a request. If the advertised size
+// would seem large enough, it uses the exact one, which applies unless the request is in whole GiB.
 func usableVRAM(d *model.Device, requested int64) string {
 	if vramOf(d) < requested {
 		return model.FormatMemory(vramOf(d))

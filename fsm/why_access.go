@@ -175,7 +175,7 @@ func (v *View) decisive(j *model.Job) (jobs []uint64) {
 }
 
 // shortReasons explains that the job skips short GPUs, if any of them is in service. It names the
-// free ones if there are any, because the user wonders about those.
+// free ones if there are any, because the user expects the job to start on those.
 func (s *survey) shortReasons() []WaitReason {
 	gpus := slices.DeleteFunc(slices.Clone(s.short), func(d *model.Device) bool { return !d.InPool() })
 	if slices.ContainsFunc(gpus, (*model.Device).Free) {

@@ -109,7 +109,7 @@ const (
 	KillReplaced       KillCause = 17 // its service has a newer job
 	KillNotReady       KillCause = 18 // the program of a service has not become ready in time, or has failed its probes
 	KillInterrupt      KillCause = 19 // only in orders: KillByUser for a job with Job.Interrupted
-	KillAbovePart      KillCause = 20 // it has more GPU memory than its part of the GPU allows
+	KillAbovePart      KillCause = 20 // it used more GPU memory than its part allows
 )
 
 // ByUser reports whether a user has ended the job, also by ending its client.

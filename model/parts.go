@@ -16,7 +16,7 @@ const (
 	PartLabel = "rcd_part"
 	// WholeVRAMLabel is, on a part, the vram label that its GPU would have if it were whole.
 	WholeVRAMLabel = "gpu_vram"
-	// MaxParts is the most parts into which a GPU can be divided.
+	// MaxParts is the maximum number of parts of a GPU.
 	MaxParts = 16
 	// MinPartBytes is the smallest PartBytes. A CUDA context alone takes several hundred MiB.
 	MinPartBytes = 2 << 30
@@ -39,8 +39,8 @@ func PartNames(gpu string, parts int) []string {
 }
 
 // GPUOf reverses PartNames: it returns the GPU of a device name or ID, and the number of parts of
-// that GPU. For any other name, it returns the name and 1. A whole GPU may have been given such a
-// name by hand, so use Device.IsPart where the device is known.
+// that GPU. For any other name, it returns the name and 1. An operator may have named a whole GPU like
+// a part, so use Device.IsPart where the device is known.
 func GPUOf(device string) (gpu string, parts int) {
 	dash := strings.LastIndexByte(device, '-')
 	before, after, found := strings.Cut(device[dash+1:], "of")
@@ -87,8 +87,8 @@ func (d *Device) GPU() (id string, parts int) {
 	return d.ID, 1
 }
 
-// Overlaps reports whether two devices use the same GPU memory: they belong to one GPU, which was
-// divided differently for each of them.
+// Overlaps reports whether two devices use the same GPU memory, because they belong to different
+// divisions of one GPU.
 func (d *Device) Overlaps(other *Device) bool {
 	gpu, parts := d.GPU()
 	otherGPU, otherParts := other.GPU()

@@ -329,8 +329,8 @@ type Device struct {
 	// Display: it is a small card beside a much larger one, so only jobs that name it or select its model
 	// get it. It is set from feature level 6 on, with Settings.SmallestFirst.
 	Display bool `cbor:"861,keyasint,omitempty"`
-	// BlockedBy is the ID of a device from before the GPU's parts were changed, while that still has a lease.
-	// Both use the same memory, so this device gets no job until then.
+	// BlockedBy is the ID of a leased device from before the GPU's parts were changed, or "". Both use
+	// the same memory, so this device gets no job until that lease ends.
 	BlockedBy string `cbor:"1491,keyasint,omitempty"`
 }
 

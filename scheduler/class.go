@@ -74,7 +74,7 @@ type class struct {
 	// hosts is the result of hostsOf, as of a version of the pool.
 	hosts        bitset
 	hostsVersion uint64
-	// lasting is the result of skipsShort for the jobs without a time limit, in the same way.
+	// lasting caches the result of skipsShort, as of a version of the pool.
 	lasting        bool
 	lastingVersion uint64
 }

@@ -75,7 +75,7 @@ func (s *Scheduler) skips(c *class, b *band, slot int) bool {
 }
 
 // skipsShort reports whether the band's jobs state no time limit and could run without short GPUs.
-// It ignores conditions that pass, such as load, drains and quarantines: waiting for their end
+// It ignores temporary conditions, such as load, drains and quarantines, because waiting them out
 // loses no work. Hosts that have refused a job do not count, because the job does not return there.
 func (s *Scheduler) skipsShort(c *class, b *band) bool {
 	f := &s.fleet

@@ -12,7 +12,7 @@ import (
 	"rcd/model/selector"
 )
 
-// This file has the rules of Scheduler.UseTimeLimits for the oracle.
+// This file has the oracle's rules for Scheduler.UseTimeLimits, and examples with limits and parts.
 
 // brevity ranks the time limit that a job inherits from a device; smaller is better.
 func (o *oracle) brevity(j *model.Job, d *model.Device) int64 {

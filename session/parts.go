@@ -9,11 +9,11 @@ import (
 )
 
 // ErrPartsAdded is returned by Backend.Prove after it has applied MissingParts. The session then
-// ends, so that the agent reconnects and repeats the labels of the parts, which
-// were ignored while the parts did not exist.
+// ends, so that the agent reconnects and resends the parts' labels, which were ignored while the
+// parts did not exist.
 var ErrPartsAdded = errors.New("the host's GPUs were divided into parts")
 
-// PartTable is the part of the cluster state that MissingParts reads.
+// PartTable is the cluster state that MissingParts reads.
 type PartTable interface {
 	LacksParts(host, instance string, parts []model.DeviceSpec) bool
 }

@@ -23,7 +23,7 @@ func IsPart(device string) bool {
 	return parts != ""
 }
 
-// mayShare reports whether a queued job can get a device as far as parts are concerned.
+// mayShare reports whether a device is whole, or is a part that the queued job may get.
 func (w Waiting) mayShare(device string) bool {
 	return w.Shares || w.Device == device || !IsPart(device)
 }

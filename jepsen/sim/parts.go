@@ -13,8 +13,8 @@ import (
 	"rcd/wire"
 )
 
-// This file has what hosts, clients and the operator do with the parts of GPUs. parts_check.go
-// checks it. Other runs draw no random numbers here, because recorded seeds depend on their sequence.
+// This file simulates how hosts, clients and the operator use parts of GPUs; parts_check.go has the
+// checks. Runs without parts must draw no random numbers here, or recorded seeds would change.
 
 // divisions are the numbers of parts that the operator chooses from. 1 is a whole GPU.
 var divisions = []int{1, 2, 2, 3, 4}

@@ -41,8 +41,8 @@ func overlapping(devices []*model.Device, id string) []*model.Device {
 	return filter(devices, func(d *model.Device) bool { return overlap(d.ID, id) })
 }
 
-// parts checks law 1 across divisions, that no device waits for a lease that has ended, and which
-// jobs have parts.
+// parts checks that law 1 holds across divisions, that no device waits for a lease that has ended,
+// and that only eligible jobs get parts.
 func (s *step) parts() {
 	if !s.w.options.parts {
 		return
@@ -99,7 +99,7 @@ func (s *step) placedWithParts(j *model.Job) {
 		s.w.count("job on a part by name")
 	case j.VRAMBytes == 0:
 		s.fail("job %d got the part %s, and did not ask to share a GPU", j.Number, part.ID)
-	case j.VRAMBytes > bytesOf(size) && len(all[command.AgentRegister](s)) == 0: // which may have changed the size since
+	case j.VRAMBytes > bytesOf(size) && len(all[command.AgentRegister](s)) == 0: // a registration may have changed the size
 		s.fail("job %d needs %d bytes, and got the part %s with %s", j.Number, j.VRAMBytes, part.ID, size)
 	}
 	for kind, is := range map[string]bool{
@@ -145,7 +145,7 @@ func (s *step) passedOn(was *model.Device) {
 	s.w.count("fault passed on to another division")
 }
 
-// takesOverQuarantine reports whether the entry retires a device that overlaps d, and whose quarantine d can get.
+// takesOverQuarantine reports whether d may inherit a quarantine from a device that the entry retires.
 func (s *step) takesOverQuarantine(d *model.Device) bool {
 	return slices.ContainsFunc(overlapping(s.old.Devices(), d.ID), func(old *model.Device) bool {
 		return s.now.Device(old.ID) == nil && (old.State == model.DeviceUnhealthy || old.Lease != 0)
@@ -170,7 +170,7 @@ func names(device string, d *model.Device) bool {
 	return device == d.ID || (!isPart(device) && sameGPU(device, d.ID))
 }
 
-// finalDivision checks that a cluster without work has each GPU only as its host divides it.
+// finalDivision checks that an idle cluster has no rows left from a GPU's earlier divisions.
 func (w *World) finalDivision(h *host, gpu string) {
 	v := w.checker.last
 	want := model.DeviceID(h.name, gpu)

@@ -11,7 +11,7 @@ var partsFlag = flag.Int("sim.parts", 12, "how many seeds to run with parts of G
 // withParts are the options of such a run.
 var withParts = Options{parts: true, latest: true, served: true, services: true}
 
-// expectedParts has what must have occurred, by the number of seeds from the first one.
+// expectedParts lists the situations that must occur within each number of seeds, starting at 1.
 var expectedParts = map[int][]string{
 	2: {
 		"job with --vram on a part", "job with --vram on whole GPUs", "job on a part by name", "process started beside a neighbor",

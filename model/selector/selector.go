@@ -103,8 +103,8 @@ type Value struct{ operand operand }
 // NewValue parses the value of a label.
 func NewValue(text string) *Value { return &Value{newOperand(text)} }
 
-// Conditions returns all that a device must match: the terms, that it is no slot, unless a term is about
-// slots, and that it is no part of a GPU, unless a term is PartsTerm. The caller must not modify the slice.
+// Conditions returns the terms, followed by two implicit ones. One excludes slots, unless a term is about
+// slots. The other excludes parts of GPUs, unless a term is PartsTerm. The caller must not modify the slice.
 func (s Selector) Conditions() []Term { return s.all }
 
 // notSlot is the term that keeps slots (model.SlotLabel) from selectors that do not ask for them.
