@@ -86,6 +86,54 @@ func TestAWaitingJobGetsAShortGPUWhenItsLastAlternativeGoes(t *testing.T) {
 	}
 }
 
+func TestAJobGivesUpShortGPUsWhenItGetsAnAlternative(t *testing.T) {
+	pair := func(host string, ceilingS int64, pool string) *command.AgentRegister {
+		b := register(host, "i1", spec("gpu0", ceilingS, "pool", pool), spec("gpu1", ceilingS, "pool", pool))
+		b.Protocol = model.ProtocolParts
+		return b
+	}
+	// Host b is busy, and does not match yet.
+	prepare := func() *log {
+		l := began(t)
+		l.ok(pair("a", halfHourS, "a"))
+		l.ok(pair("b", 0, "b"))
+		l.running(l.queued(pinned("b:gpu0,b:gpu1")))
+		return l
+	}
+
+	l := prepare()
+	l.running(l.queued(limitedTo(1, 60)))
+	l.queued(limitedTo(2, 0))
+	behind := l.wantJob(l.queued(limitedTo(1, halfHourS)).Number, model.JobQueued) // the free GPU is reserved
+	l.ok(pair("b", 0, "a"))
+	l.wantOn(behind, "a:gpu1")
+
+	l = prepare()
+	background := limitedTo(2, halfHourS)
+	background.Preemptible = true
+	l.running(l.queued(background))
+	j := l.queued(limitedTo(2, 0))
+	l.wantClaim(j, "a:gpu0", "a:gpu1")
+	l.ok(pair("b", 0, "a"))
+	l.stopVictims()
+	l.wantClaim(j)
+}
+
+func TestAJobGetsAShortGPUWhenTheOtherHostsRefuseIt(t *testing.T) {
+	l := shortLog(t, featureLevel)
+	l.wantOn(l.refuse(l.wantOn(l.queued(limitedTo(1, 0)), "b:long")), "a:short")
+}
+
+func TestAJobWithoutALimitDoesNotSkipAShortSlot(t *testing.T) {
+	l := began(t)
+	short := withSlots("a", 1)
+	short.Slots[0].MaxRuntimeS = halfHourS
+	l.ok(short)
+	l.addSlots("b", 1)
+	l.wantHost(l.queued(inSlot("ann", 0)), "b")
+	l.wantHost(l.queued(inSlot("ann", 0)), "a")
+}
+
 func TestTheRulesForTimeLimitsBeginWithTheirLevelAndStopNoJob(t *testing.T) {
 	l := shortLog(t, levelTimeLimits-1)
 	l.ok(&command.HostDrain{Host: "b"})

@@ -135,8 +135,8 @@ func (s *Scheduler) claimChanged(d *model.Device) {
 	}
 }
 
-// Matches reports whether a device has the labels and abilities that j requires. The job must have
-// been added to the scheduler.
+// Matches reports whether a device has the labels and abilities that j requires, and is not a
+// short GPU that j skips. The job must have been added to the scheduler.
 func (s *Scheduler) Matches(j *model.Job, device string) bool {
 	slot, known := s.fleet.slot(device)
 	t, _ := s.targetOf(j)
