@@ -201,9 +201,13 @@ func stateInterest(*view, *http.Request) (interest, error) {
 func jobsInterest(_ *view, r *http.Request) (interest, error) {
 	_, filter, err := parseJobs(r)
 	fits := func(want, is string) bool { return want == "" || is == "" || want == is }
+	isWanted := func(device string) bool {
+		gpu, _ := model.GPUOf(device)
+		return filter.Device == device || filter.Device == gpu
+	}
 	return interest{settle: listSettle, related: func(r *eventlog.Record) bool {
 		inside := filter.Hold == 0 || r.Owner == "" || r.Hold == filter.Hold
-		onDevice := filter.Device == "" || r.Device == "" || slices.Contains(r.Devices(), filter.Device)
+		onDevice := filter.Device == "" || r.Device == "" || slices.ContainsFunc(r.Devices(), isWanted)
 		return r.OfJobs() && inside && onDevice && fits(filter.Submitter, r.Owner)
 	}}, err
 }

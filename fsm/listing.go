@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"math"
 	"slices"
 
 	"rcd/internal/sorted"
@@ -14,7 +15,7 @@ const MaxListed = 200
 // JobFilter selects jobs by exact matches. Empty fields match all jobs.
 type JobFilter struct {
 	Limit     int // 1 to MaxListed; other values are clamped
-	Device    string
+	Device    string // the ID of a GPU also matches its parts
 	Submitter string
 	Name      string
 	State     *model.JobState
@@ -99,7 +100,7 @@ func (v *View) lists(f *JobFilter) []list {
 		lists = append(lists, numbered(&v.byState, int64(*f.State)))
 	}
 	if f.Device != "" {
-		lists = append(lists, v.history(&v.byDevice, f.Device))
+		lists = append(lists, v.historyOfGPU(f.Device))
 	}
 	if f.Submitter != "" {
 		lists = append(lists, v.history(&v.bySubmitter, f.Submitter))
@@ -117,6 +118,27 @@ func (v *View) lists(f *JobFilter) []list {
 		lists = append(lists, v.allJobs)
 	}
 	return lists
+}
+
+// historyOfGPU returns the list of the jobs on a device, or on any part that it has ever had.
+func (v *View) historyOfGPU(id string) list {
+	var lists []list
+	for parts := 1; parts <= model.MaxParts; parts++ {
+		for _, name := range model.PartNames(id, parts) {
+			jobs := v.history(&v.byDevice, name)
+			if _, exists := jobs(math.MaxUint64); exists {
+				lists = append(lists, jobs)
+			}
+		}
+	}
+	return func(atMost uint64) (largest uint64, ok bool) {
+		for _, next := range lists {
+			if number, found := next(atMost); found {
+				largest, ok = max(largest, number), true
+			}
+		}
+		return largest, ok
+	}
 }
 
 func (v *View) allJobs(atMost uint64) (number uint64, ok bool) {

@@ -166,3 +166,21 @@ func BenchmarkNewestFailed(b *testing.B) {
 		})
 	}
 }
+
+func TestTheJobsOfAGPUIncludeThoseOnItsParts(t *testing.T) {
+	l := began(t)
+	l.ok(registerDivided("i1", 1))
+	l.ok(exited(l.queued(needing(10)), "i1", 0))
+	l.ok(registerDivided("i2", 2))
+	l.queued(needing(10))
+	l.queued(needing(10))
+	for device, want := range map[string][]uint64{"box:gpu0": {3, 2, 1}, "box:gpu0-1of2": {2}, "box:gpu1": nil} {
+		var got []uint64
+		for _, j := range l.m.View().Jobs(JobFilter{Limit: 10, Device: device}) {
+			got = append(got, j.Number)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has the jobs %v, want %v", device, got, want)
+		}
+	}
+}
