@@ -105,3 +105,16 @@ func TestARerunForAWholeGPUNeverStaysOnANamedPart(t *testing.T) {
 		}
 	})
 }
+
+func TestAJobListShowsAnInheritedTimeLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelParts})
+		c.must(&command.FeatureRaise{Level: command.LevelParts})
+		c.registerDivided(2)
+		n.submit(`{"device_id":"rig:gpu0","command":["true"],"submitter":"ann"}`)
+		if jobs := decode[wire.JobList](t, n.ask("GET", "/v1/jobs", "", 200)).Jobs; !jobs[0].LimitOfDevice {
+			t.Errorf("got %+v, want the limit of its device", jobs[0])
+		}
+	})
+}

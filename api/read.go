@@ -275,7 +275,8 @@ func (v *view) listJobs(r *http.Request, who Identity) (any, error) {
 	}
 	rows := v.Jobs(filter)
 	out := wire.JobList{Jobs: v.shownJobs(who, rows), NextCursor: v.nextCursor(list, filter, rows)}
-	for _, j := range rows {
+	for i, j := range rows {
+		out.Jobs[i].LimitOfDevice = inheritsLimit(j)
 		if filter.ByArray && j.InArray() {
 			a := v.Array(j.Array)
 			out.Arrays = append(out.Arrays, wire.ListedArray{Array: v.wireArray(a), StartedAt: optionalTime(a.First.StartedAtMS)})

@@ -1,9 +1,11 @@
 package array
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -39,6 +41,7 @@ type Follower struct {
 	why      string    // why the array waits, as last reported
 	asked    time.Time // for that reason
 	reported bool      // the first failure
+	started  bool      // the time limits of the first running members have been checked
 }
 
 var errArrived = errors.New("the array has reached the requested state")
@@ -51,7 +54,7 @@ func (f *Follower) Arrived(a *wire.Array) bool { return a.Ended() || (f.Schedule
 func (f *Follower) Wait(ctx context.Context, id string) (last *wire.Array, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	f.counts, f.printed, f.why, f.asked, f.reported = "", f.Now(), "", time.Time{}, false
+	f.counts, f.printed, f.why, f.asked, f.reported, f.started = "", f.Now(), "", time.Time{}, false, false
 	_, err = f.Client.WaitArray(ctx, id, func(a *wire.Array) {
 		last = a
 		if f.Seen != nil {
@@ -61,6 +64,7 @@ func (f *Follower) Wait(ctx context.Context, id string) (last *wire.Array, err e
 			cancel(errArrived)
 			return
 		}
+		f.reportInheritedLimit(ctx, a)
 		f.reportFailure(ctx, a)
 		f.reportWait(ctx, a)
 		f.reportProgress(a)
@@ -106,6 +110,25 @@ func first(ctx context.Context, c *client.Client, id string, result wire.ArraySt
 		return nil
 	}
 	return &list.Members[0]
+}
+
+// reportInheritedLimit reports the shortest time limit that the first running members have inherited
+// from their devices.
+func (f *Follower) reportInheritedLimit(ctx context.Context, a *wire.Array) {
+	const sample = 200 // the longest page of jobs
+	if a.Running == 0 || f.started {
+		return
+	}
+	var jobs []wire.Job
+	for _, state := range []model.JobState{model.JobAssigned, model.JobRunning} {
+		page, _ := f.Client.Jobs(ctx, client.JobsOptions{Array: a.ID, State: state.String(), Limit: sample})
+		jobs = append(jobs, page...)
+	}
+	f.started = len(jobs) > 0 // otherwise, try again after the next change
+	if jobs = slices.DeleteFunc(jobs, func(j wire.Job) bool { return !j.LimitOfDevice }); len(jobs) > 0 {
+		j := slices.MinFunc(jobs, func(a, b wire.Job) int { return cmp.Compare(a.MaxRuntimeSeconds, b.MaxRuntimeSeconds) })
+		f.Log("job %s %s", j.ID, describe.Assignment(&j))
+	}
 }
 
 // reportFailure reports one failure, so that the user can stop an array in which every job fails.

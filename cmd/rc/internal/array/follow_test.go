@@ -1,11 +1,15 @@
 package array
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
 	"time"
 
+	"rcd/client"
 	"rcd/wire"
 )
 
@@ -22,5 +26,30 @@ func TestWithoutATerminalProgressIsAnOccasionalLineAfterAChange(t *testing.T) {
 	want := []string{"array a-1: 30 succeeded, 41 running", "array a-1: 60 succeeded, 11 running", "array a-1: 70 succeeded, 1 running"}
 	if !slices.Equal(lines, want) {
 		t.Errorf("%q", lines)
+	}
+}
+
+func TestTheShortestInheritedLimitIsReportedOnce(t *testing.T) {
+	byState := map[string][]wire.Job{
+		"assigned": {{ID: "j-3", DeviceID: "box:gpu2", MaxRuntimeSeconds: 7200, LimitOfDevice: true}},
+		"running":  {{ID: "j-1", DeviceID: "box:gpu0"}, {ID: "j-2", DeviceID: "box:gpu1", MaxRuntimeSeconds: 86400, LimitOfDevice: true}},
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(wire.JobList{Jobs: byState[r.FormValue("state")]})
+	}))
+	defer server.Close()
+	c, err := client.New(client.Options{Controllers: []string{server.URL}, Token: "token"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	var lines []string
+	f := &Follower{Client: c, Log: func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }}
+	for range 2 {
+		f.reportInheritedLimit(t.Context(), &wire.Array{ID: "a-1", Running: 3})
+	}
+	if want := []string{"job j-3 assigned to box:gpu2, with an inherited time limit of 2h"}; !slices.Equal(lines, want) {
+		t.Errorf("got %q, want %q", lines, want)
 	}
 }
