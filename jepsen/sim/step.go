@@ -718,10 +718,15 @@ func (s *step) queue() {
 
 // placement checks that a job may have its device, and that no job ahead of it could use that.
 func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
-	if was := s.old.Job(got.Number); was != nil && was.Gates&model.GateClaim != 0 || got.HeldAfter != 0 || got.Takeover != nil {
+	was := s.old.Job(got.Number)
+	if was != nil && was.Gates&model.GateClaim != 0 || got.HeldAfter != 0 || got.Takeover != nil {
 		return // its devices were chosen earlier; see claims
 	}
-	if !s.canHave(s.now, got, d) && !(s.mayBeBound(got) && d.Drain == nil && s.canUse(got, d)) {
+	queued := *got
+	if was != nil && was.BoundTo() == d.Host {
+		queued.Work = was.Work // placement clears the binding, which exempts the job from a pause of its user
+	}
+	if !s.canHave(s.now, got, d) && !(s.mayBeBound(got) && d.Drain == nil && s.canUse(&queued, d)) {
 		s.fail("job %d was placed on %s but cannot use it, or it is paused", got.Number, d.ID)
 	}
 	s.noBackfill(got, d)
