@@ -38,6 +38,16 @@ func (a *agent) partsFor(start *wire.StartJob) []string {
 	})
 }
 
+// formerParts returns the parts of a GPU that have started a lease, and are no longer offered.
+func (a *agent) formerParts(card string) (former []model.FormerPart) {
+	for _, name := range a.state.BegunDevices() {
+		if name != card && a.config.Card(name) == card && !slices.Contains(a.gpus.Parts(card), name) {
+			former = append(former, model.FormerPart{Name: name, Begun: a.state.Begun(name)})
+		}
+	}
+	return former
+}
+
 // hasCard reports whether names include a device or one of its parts.
 func (a *agent) hasCard(names []string, d config.Device) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return a.config.Card(name) == d.Name })

@@ -66,6 +66,9 @@ func TestAnotherDivisionWaitsForTheJobsOfTheEarlierOne(t *testing.T) {
 	if err := a.adopt(); err != nil {
 		t.Fatal(err)
 	}
+	if got, want := a.Hello().Devices[1].FormerParts, []model.FormerPart{{Name: "gpu1-1of4", Begun: 1}}; !slices.Equal(got, want) {
+		t.Errorf("the hello has the former parts %v, want %v", got, want)
+	}
 	for _, device := range []string{"gpu1", "gpu1-2of2"} {
 		if ack := a.Order(t.Context(), on(device, 2, 2, "true")); ack.Code != wire.OrderBusy {
 			t.Errorf("%s beside gpu1-1of4: %+v, want busy", device, ack)

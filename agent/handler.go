@@ -226,7 +226,9 @@ func (a *agent) Hello() wire.Hello {
 		}
 	}
 	for _, d := range a.config.Devices {
-		hello.Devices = append(hello.Devices, specOf(d.Name, d, a.config.LabelsOf(d)))
+		whole := specOf(d.Name, d, a.config.LabelsOf(d))
+		whole.FormerParts = a.formerParts(d.Name)
+		hello.Devices = append(hello.Devices, whole)
 		for _, part := range a.gpus.Parts(d.Name) {
 			hello.Parts = append(hello.Parts, specOf(part, d, a.config.PartLabelsOf(d)))
 		}
