@@ -118,7 +118,9 @@ func (x *checker) checkRestRetention() {
 		for _, b := range all {
 			h := x.historyOf(b.Job.Number)
 			noRest := h.rest == nil || h.rest.gone || h.rest.givenUp
-			if noRest || h.newest != x.w.bundles[b.ID] || x.lostBefore(b.Job) {
+			// A last copy outlives its expiry. Its rest does so only if that is a last copy, too.
+			overdue := b.Last && x.last.KeepsLastCopies() && atMS-b.SinceMS >= x.last.KeepResultsMS()
+			if noRest || overdue || h.newest != x.w.bundles[b.ID] || x.lostBefore(b.Job) {
 				continue
 			}
 			x.w.count("rest kept with its paths")
