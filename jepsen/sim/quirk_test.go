@@ -71,7 +71,7 @@ func TestCheckerDetectsEachQuirkWithServedResults(t *testing.T) {
 	wantDetected(t, Options{served: true}, []detection{
 		{QuirkFetchNoRest, 500, "wrote under lease"},
 		{QuirkReleasePaths, 500, "the controllers lack some of its files"},
-		{QuirkReleaseUnrecorded, 500, "its owner is not told"},
+		{QuirkReleaseUnrecorded, 500, "without a valid eviction"},
 		{QuirkSupersedeAll, 500, "no later attempt has got"},
 		{QuirkAlwaysFallback, 500, "may delete the fallback"},
 		{QuirkKeepNoSources, 500, "it serves files for"},
