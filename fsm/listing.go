@@ -14,7 +14,7 @@ const MaxListed = 200
 
 // JobFilter selects jobs by exact matches. Empty fields match all jobs.
 type JobFilter struct {
-	Limit     int // 1 to MaxListed; other values are clamped
+	Limit     int    // 1 to MaxListed; other values are clamped
 	Device    string // the ID of a GPU also matches its parts
 	Submitter string
 	Name      string
