@@ -1,0 +1,122 @@
+package wire
+
+import "rcd/model"
+
+// A page of results answers, in one request, what a client would otherwise ask about each job with
+// several requests and a transfer job. Every part of a response is optional: for whatever is
+// missing, the client uses the request for a single job. The format is internal to rc.
+
+// Limits of a page of results.
+const (
+	// MaxPageJobs is the most jobs in a request.
+	MaxPageJobs = 500
+	// MaxPageNames is the most files and objects that a request names, over all of its jobs. The
+	// request must also fit MaxBody.
+	MaxPageNames = 4096
+	// MaxPageBytes limits the listings, file contents and objects in a response. A request whose
+	// named files add up to more is rejected.
+	MaxPageBytes = 8 << 20
+	// MaxPageListing is the size of the longest listing of one job: about 5,000 files.
+	MaxPageListing = 256 << 10
+	// MaxSmallBytes is the most file contents that ResultsQuery.Small adds to one job's listing.
+	MaxSmallBytes = 64 << 10
+	// MaxUserPages is how many pages a controller serves to one user at a time. More requests wait.
+	MaxUserPages = 4
+	// MaxFetchID is the length of the longest ResultsPageRequest.Fetch.
+	MaxFetchID = 64
+)
+
+// ResultsPageRequest is the body of POST /v1/results/read.
+type ResultsPageRequest struct {
+	Submitter string `json:"submitter,omitempty"`
+	// Fetch is a random ID that all pages of one command share, so that they have one entry in the
+	// audit log. It is required.
+	Fetch string         `json:"fetch"`
+	Jobs  []ResultsQuery `json:"jobs"` // each job at most once
+}
+
+// StoredVersion selects among the results that the controllers store for a job.
+type StoredVersion string
+
+// The stored versions.
+const (
+	StoredNamed StoredVersion = "results" // the paths of --results, as from Client.StoredResults
+	StoredAll   StoredVersion = "all"     // as from Client.AllStoredResults
+	StoredSaved StoredVersion = "saved"   // as from Client.SavedResults
+)
+
+// ResultsQuery says what a page should contain about one job.
+type ResultsQuery struct {
+	// Job is the exact ID of a job, or of one rank. The host is that of this rank alone.
+	Job string `json:"job"`
+	// View requests JobResults.View.
+	View bool `json:"view,omitempty"`
+	// List requests the listing from the job's host.
+	List bool `json:"list,omitempty"`
+	// Stored, unless it is empty, requests the layer of that version with its manifests and lists.
+	Stored StoredVersion `json:"stored,omitempty"`
+	// Small adds up to MaxSmallBytes of contents to each of List and Stored, while the page has room.
+	Small bool `json:"small,omitempty"`
+	// Files requests the contents of regular files that the host has listed earlier. Paths in
+	// volumes are not served.
+	Files []ListedFile `json:"files,omitempty"`
+	// Objects requests objects of the job's stored bundles, such as the data packs of a manifest.
+	Objects []BundleObject `json:"objects,omitempty"`
+}
+
+// ListedFile is a regular file as it was listed. It is sent only if it still has this size and time.
+type ListedFile struct {
+	Path     []byte `json:"path" cbor:"1,keyasint"` // relative to the job's directory
+	Size     int64  `json:"size" cbor:"2,keyasint"`
+	Modified int64  `json:"modified" cbor:"3,keyasint"` // Unix nanoseconds
+}
+
+// BundleObject names an object of stored results.
+type BundleObject struct {
+	Bundle string `json:"bundle"` // model.LayerPart.Bundle
+	Sum    string `json:"sum"`
+}
+
+// JobResults is the answer to a ResultsQuery. A response is a sequence of these, each written by
+// codec.WriteMessage, in any order.
+type JobResults struct {
+	Job string `cbor:"1,keyasint"`
+	// Refused is set, and nothing else, if the job does not exist or the caller may not read it.
+	Refused *Error `cbor:"2,keyasint,omitempty"`
+	// View is the JSON of the JobView from GET /v1/jobs/{id}.
+	View []byte `cbor:"3,keyasint,omitempty"`
+	// Host is set if the query has List or Files.
+	Host *HostFiles `cbor:"4,keyasint,omitempty"`
+	// Layer is set if the query has Stored.
+	Layer *model.Layer `cbor:"5,keyasint,omitempty"`
+	// Objects contains uncompressed objects by their SHA-256 in hex, which the client must verify.
+	// It lacks those that are lost or did not fit.
+	Objects map[string][]byte `cbor:"6,keyasint,omitempty"`
+	// Full means that the page had no room for something other than the contents of Small. A page
+	// with fewer jobs may have it.
+	Full bool `cbor:"7,keyasint,omitempty"`
+}
+
+// HostFiles is what a host has of a job. The zero value means that only a transfer job can tell:
+// for example, the job has not finished, its listing is too long, or the agent is too old.
+type HostFiles struct {
+	// Listing is in the format of package resultlist. It is complete and has no failure.
+	Listing []byte `cbor:"1,keyasint,omitempty"`
+	// Files lacks the files that have changed, cannot be read, or did not fit.
+	Files []FileContents `cbor:"2,keyasint,omitempty"`
+	// Deleted is set if the host no longer has the directory. It is the message of the error that
+	// matches filecopy.ErrDeleted in a transfer.
+	Deleted string `cbor:"3,keyasint,omitempty"`
+	// Refused is the rejection that a transfer job would get, such as host_silent.
+	Refused *Error `cbor:"4,keyasint,omitempty"`
+}
+
+// FileContents is a whole file, which had the listed size and time before and after it was read.
+type FileContents struct {
+	Path []byte `cbor:"1,keyasint"`
+	Data []byte `cbor:"2,keyasint,omitempty"`
+}
+
+// MaxJobResults is the size of the largest encoded JobResults. Besides MaxPageBytes, it can have a
+// view and the paths from the request.
+const MaxJobResults = 2 * MaxPageBytes
