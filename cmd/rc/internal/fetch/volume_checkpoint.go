@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/fetchplan"
@@ -26,6 +27,15 @@ import (
 type listing struct {
 	files   map[string]files.File
 	weights map[string][]files.File // by directory
+	// spelled returns the set of the files' spellings. It is built on demand.
+	spelled func() map[spelledName]bool
+}
+
+// spelledName is equal for the names in one directory that a file system could treat as identical.
+type spelledName struct{ dir, spelling string }
+
+func spelledNameOf(name string) spelledName {
+	return spelledName{path.Dir(name), fetchplan.Spelling(name)}
 }
 
 func indexOf(listed []files.File) listing {
@@ -37,6 +47,13 @@ func indexOf(listed []files.File) listing {
 			l.weights[dir] = append(l.weights[dir], f)
 		}
 	}
+	l.spelled = sync.OnceValue(func() map[spelledName]bool {
+		names := map[spelledName]bool{}
+		for name := range l.files {
+			names[spelledNameOf(name)] = true
+		}
+		return names
+	})
 	return l
 }
 
@@ -370,13 +387,7 @@ func (t *volumeTransfer) isRemovable(c localCopy) bool {
 // hasOtherSpelling reports whether the listing contains a name that a file system could treat as
 // identical to name, such as Model.pt for model.pt.
 func (t *volumeTransfer) hasOtherSpelling(name string) bool {
-	spelling := fetchplan.Spelling(name)
-	for listed := range t.listed.files {
-		if path.Dir(listed) == path.Dir(name) && fetchplan.Spelling(listed) == spelling {
-			return true
-		}
-	}
-	return false
+	return t.listed.spelled()[spelledNameOf(name)]
 }
 
 // namesToUpdate returns the paths to fetch in order to update a local file together with its

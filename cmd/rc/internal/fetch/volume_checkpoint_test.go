@@ -553,3 +553,20 @@ func TestTheTrashKeepsTwoVersionsOfAPath(t *testing.T) {
 		}
 	}
 }
+
+// A fetch asks this for every file that has left the volume.
+func TestFindingAnotherSpellingDoesNotReadTheWholeListing(t *testing.T) {
+	var listed []files.File
+	for i := range 1000 {
+		listed = append(listed, files.File{Path: fmt.Sprintf("out/Step-%d.pt", i)})
+	}
+	v := &volumeTransfer{listed: indexOf(listed)}
+	for name, want := range map[string]bool{"out/step-7.pt": true, "Out/step-7.pt": false, "out/step.pt": false} {
+		if got := v.hasOtherSpelling(name); got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+	if n := testing.AllocsPerRun(1, func() { v.hasOtherSpelling("out/step.pt") }); n > 100 {
+		t.Errorf("one lookup makes %v allocations, want fewer than 100 for 1000 files", n)
+	}
+}

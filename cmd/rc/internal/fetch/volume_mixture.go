@@ -23,9 +23,15 @@ func (t *volumeTransfer) warnOfMixtures() {
 	// config.json.
 	hasNewSettings := map[string]bool{}
 	units := map[string]bool{}
+	weightsDir := map[string]string{} // the key in t.saved.weights, by local path
+	for dir, saved := range t.saved.weights {
+		for _, c := range saved {
+			weightsDir[c.path] = dir
+		}
+	}
 	for _, name := range t.replaced {
 		dir := path.Dir(name)
-		isWeights := slices.ContainsFunc(t.saved.weights[dir], func(c localCopy) bool { return c.path == name })
+		isWeights := weightsDir[name] == dir
 		if !t.isIndependent(name) {
 			hasNewSettings[dir] = hasNewSettings[dir] || !isWeights
 			units[localCopy{record: t.ledger.get(t.to.absolute(name)), name: name}.unit()] = true
