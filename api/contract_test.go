@@ -46,7 +46,7 @@ var ourFields = []string{"cluster_id", "cards", "limit_of_device", "availability
 	"waiting", "reasons", "tolerating", "expected_start",
 	"recoveries_remaining", "recovery_window_seconds", "automatic_returns_left", "automatic_returns_window_seconds",
 	"quarantine_category", "quarantine_cause", "next_cursor", "more_jobs", "host_sheet", "host_sheet_age_seconds",
-	"oldest_label_age_seconds", // also of one device
+	"oldest_label_age_seconds", "max_runtime_seconds", // also of one device
 }
 
 // between contains the events on the host before a line of the transcripts.
