@@ -297,6 +297,10 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.serveVolumes(ctx, conn, *open.Volumes)
 		return
 	}
+	if open.Page {
+		a.servePage(ctx, conn)
+		return
+	}
 	if open.Unfetched != nil {
 		a.serveUnfetched(ctx, conn, *open.Unfetched)
 		return

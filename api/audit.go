@@ -208,6 +208,9 @@ func targetOf(cmd command.Command) (target, claimed string) {
 	if b, ok := cmd.Body.(*command.VolumeDelete); ok {
 		return oneLine(b.Host+" dir="+b.Dir+" account="+b.Account, maxSummary), oneLine(b.By, maxShownText)
 	}
+	if b, ok := cmd.Body.(*command.ResultsRead); ok {
+		return oneLine(readTargets(b), maxSummary), oneLine(b.By, maxShownText)
+	}
 	if b, ok := cmd.Body.(*command.GroupSet); ok {
 		return groupTarget(b), ""
 	}

@@ -80,6 +80,8 @@ func jobChangeText(body any) string {
 		return "report the upload of the results of " + model.JobID(b.Job)
 	case *command.ResultsRelease:
 		return "leave the last copy of the results of " + model.JobID(b.Job) + " to the controllers"
+	case *command.ResultsRead:
+		return "read the results of " + readTargets(b)
 	case *command.ResultsDelete:
 		if b.Purge {
 			return "delete the files of " + model.JobID(b.Job) + " from its hosts and the controllers"

@@ -61,6 +61,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.QuotaSet]():       "User Devices Off KeepDevices SetMax Max MaxOff",
 	reflect.TypeFor[command.Recover]():        "Host Instance Jobs Proof RequireManualClear Passed",
 	reflect.TypeFor[command.ResultsDelete]():  "Job By Purge",
+	reflect.TypeFor[command.ResultsRead]():    "Jobs Arrays By",
 	reflect.TypeFor[command.ResultsFetched](): "Job Download",
 	reflect.TypeFor[command.ResultsRelease](): "JobRef Host Rest",
 	reflect.TypeFor[command.ResultsReport]():  "JobRef Host Request Unsaved Part Sizes",

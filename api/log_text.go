@@ -301,6 +301,8 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 			return "asked to delete the files of " + model.JobID(b.Job) + " from its hosts and the controllers", b.By
 		}
 		return "asked to delete the files of " + model.JobID(b.Job) + " from its hosts", b.By
+	case *command.ResultsRead:
+		return "asked to read the results of " + readTargets(b), b.By
 	case *command.VolumeDelete:
 		return "asked to delete a volume or its files on " + b.Host, b.By
 	case *command.LeaderTransfer:

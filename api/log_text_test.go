@@ -89,7 +89,7 @@ func everyCommand() []any {
 		&command.ServiceSet{Spec: model.JobSpec{Serves: &model.Serves{}}}, &command.ServiceStart{}, &command.ServiceStop{}, &command.ServiceRemove{}, &command.ServiceWake{},
 		&command.ResultsRelease{}, &command.ResultsEvict{}, &command.ServiceChange{}, &command.GroupSet{}, &command.GroupRemove{}, &command.ResultsDelete{},
 		&command.ClockSet{}, &command.ProblemSet{}, &command.IssuerSet{}, &command.IssuerRemove{}, &command.SignIn{}, &command.PersonSet{}, &command.TokenUse{},
-		&command.LeaderTransfer{}, &command.VolumeDelete{}, &command.ResultsFetched{},
+		&command.LeaderTransfer{}, &command.VolumeDelete{}, &command.ResultsFetched{}, &command.ResultsRead{},
 	}
 }
 

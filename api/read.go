@@ -290,7 +290,11 @@ func (s *server) showJob(v *view, r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.addContacts(r.Context(), v, job)
+	return s.jobView(r.Context(), v, job, who), nil
+}
+
+func (s *server) jobView(ctx context.Context, v *view, job *model.Job, who Identity) wire.JobView {
+	s.addContacts(ctx, v, job)
 	out := wire.JobView{
 		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waitingSeenBy(who, job),
 		SharedAccount: v.sharesAccount(job), RetryAt: v.retryAt(job),
@@ -305,7 +309,7 @@ func (s *server) showJob(v *view, r *http.Request, who Identity) (any, error) {
 	if job.Hosts > 1 {
 		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(who, v.Ranks(job)), v.Ranks(job)...)
 	}
-	return out, nil
+	return out
 }
 
 func (v *view) listDevices(r *http.Request, who Identity) ([]wire.DeviceView, error) {

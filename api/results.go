@@ -52,15 +52,20 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return v.storedLayer(job, r.URL.Query().Get("version"))
+}
+
+// storedLayer lists the bundles of one version of a job's stored results.
+func (v *view) storedLayer(job *model.Job, version string) (model.Layer, error) {
 	layer := v.ResultsOf(job)
-	switch version := r.URL.Query().Get("version"); version {
+	switch version {
 	case "":
 	case "all":
 		layer.Parts = append(layer.Parts, partsOf(v.Ranks(job), restVersion, model.PartRest)...)
 	case "saved":
 		layer.Parts = append(partsOf(v.Ranks(job), savedVersion, model.PartPaths), partsOf(v.Ranks(job), savedRestVersion, model.PartRest)...)
 	default:
-		return nil, badRequest("version is %.40q; use all or saved, or omit it", version)
+		return model.Layer{}, badRequest("version is %.40q; use all or saved, or omit it", version)
 	}
 	layer.Parts = append([]model.LayerPart{}, layer.Parts...) // never null
 	return layer, nil

@@ -406,8 +406,12 @@ func (v *view) jobWithFiles(r *http.Request, who Identity) (*model.Job, error) {
 	case host && (!job.State.Active() || !who.ActsFor(job.Host)):
 		return nil, refuse(wire.CodeForbidden, "job %s does not run on this host, so it cannot read its files; use the token of its owner", job.ID())
 	case !host && !job.OwnedBy(who.Scope, by):
-		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files%s",
-			job.ID(), job.Submitter, fsm.OwnerAdvice(job, who.Scope, by))
+		return nil, notOwnerOfFiles(job, who, by)
 	}
 	return job, nil
+}
+
+func notOwnerOfFiles(job *model.Job, who Identity, by string) *refusal {
+	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files%s",
+		job.ID(), job.Submitter, fsm.OwnerAdvice(job, who.Scope, by))
 }

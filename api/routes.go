@@ -86,7 +86,7 @@ var (
 // routes lists all routes.
 func (s *server) routes() []route {
 	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.resultsRoutes(), s.uploadRoutes(),
-		s.servedRoutes(), s.releaseRoutes(), s.deleteResultsRoutes(), s.fetchedRoutes(), s.unfetchedRoutes(), s.volumeRoutes(), s.storageRoutes(), s.serviceRoutes(), s.fleetRoutes(), s.groupRoutes(), s.issuerRoutes(), s.signInRoutes(), s.backupRoutes(), s.edgeRoutes())
+		s.servedRoutes(), s.releaseRoutes(), s.deleteResultsRoutes(), s.fetchedRoutes(), s.pageRoutes(), s.unfetchedRoutes(), s.volumeRoutes(), s.storageRoutes(), s.serviceRoutes(), s.fleetRoutes(), s.groupRoutes(), s.issuerRoutes(), s.signInRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
 func (s *server) jobRoutes() []route {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"rcd/internal/overload"
 	"rcd/internal/progress"
 	"rcd/internal/turns"
@@ -75,6 +77,8 @@ func (r route) readClass() readClass {
 type Reads struct {
 	limiters map[readClass]*turns.Limiter
 	history  turns.History
+	pages    pageSlots
+	records  singleflight.Group // see recordRead
 }
 
 // NewReads returns a Reads whose limits are derived from this machine's number of CPU cores.

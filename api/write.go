@@ -385,9 +385,8 @@ func (s *server) forward(ctx context.Context, leader Leader, c *call, deadline t
 	return readReply(resp)
 }
 
-// maxForwardedAnswer limits a forwarded response, in bytes. The largest is the row of a job. Its
-// request had at most 1 MiB, and JSON escapes can increase that sixfold.
-const maxForwardedAnswer = 8 << 20
+// maxForwardedAnswer limits a forwarded response, in bytes. The largest is a page of results.
+const maxForwardedAnswer = wire.MaxJobResults
 
 // readReply reads a complete response of another controller.
 func readReply(resp *http.Response) (reply, error) {

@@ -19,10 +19,12 @@ func (c *Client) ReadResults(ctx context.Context, in wire.ResultsPageRequest) (m
 	in.Submitter = cmp.Or(in.Submitter, c.submitter)
 	a, err := c.answer(ctx, &call{
 		method: http.MethodPost, path: "/v1/results/read", in: in, requestID: NewRequestID(), retryTimeout: c.retryTimeout,
+		headers: c.downloads.AcceptIfSlow, maxUnpacked: wire.MaxPageBytes,
 	})
 	if err != nil {
 		return nil, err
 	}
+	c.downloads.Count(len(a.body))
 	page := make(map[string]*wire.JobResults, len(in.Jobs))
 	for body := bytes.NewReader(a.body); body.Len() > 0; {
 		job := new(wire.JobResults)

@@ -53,8 +53,12 @@ func (c *Controller) fullDiskRefusal(body any, reserveHalfUsed bool) string {
 	return ""
 }
 
-// copiesJobFiles reports whether a command starts a transfer of a job's files.
+// copiesJobFiles reports whether a command starts or records a transfer of a job's files. A page of
+// results is served even if its record is rejected.
 func copiesJobFiles(body any) bool {
+	if _, records := body.(*command.ResultsRead); records {
+		return true
+	}
 	b, ok := body.(*command.JobEnqueue)
 	return ok && slices.ContainsFunc(b.Jobs, func(j model.JobSpec) bool { return j.Kind == model.KindCopy && j.Of != 0 })
 }

@@ -141,7 +141,7 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.resultsFetched(b)
 	case *command.ResultsDelete:
 		return t.resultsDelete(b)
-	case *command.CARotate, *command.LeaderTransfer, *command.VolumeDelete:
+	case *command.CARotate, *command.LeaderTransfer, *command.VolumeDelete, *command.ResultsRead:
 		return outcome{} // these commands exist only for the audit log
 	case *command.BackupPart:
 		return t.backupPart(b)

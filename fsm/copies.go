@@ -39,11 +39,23 @@ func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 			return reject(command.NoHost, "job %s is still queued and has no host; try again when it has a device", j.ID())
 		}
 	}
-	host := t.hostOfCopy(s)
-	if a := t.checkGuestCopy(&model.Job{JobSpec: *s, Identity: identity}, host); a.Code != command.OK {
+	return t.checkHostOfCopy(s, identity)
+}
+
+// CheckDownload returns the host from which a copy would download the files of j for its owner, and
+// the rejection that the copy would get because of that host, if any.
+func (v *View) CheckDownload(j *model.Job) (host string, _ command.Result) {
+	s := &model.JobSpec{Kind: model.KindCopy, Of: j.Number, Submitter: j.Submitter}
+	return v.hostOfCopy(s), v.checkHostOfCopy(s, j.Identity).Result
+}
+
+// checkHostOfCopy rejects a copy whose host is not in contact or is closed to the submitter.
+func (v *View) checkHostOfCopy(s *model.JobSpec, identity string) outcome {
+	host := v.hostOfCopy(s)
+	if a := v.checkGuestCopy(&model.Job{JobSpec: *s, Identity: identity}, host); a.Code != command.OK {
 		return a
 	}
-	if a := t.agents.get(host); a == nil || a.Silent {
+	if a := v.agents.get(host); a == nil || a.Silent {
 		return reject(command.HostSilent, "host %s is not in contact, so no files can be copied; try again when it is back, see: rc devices", host)
 	}
 	return outcome{}

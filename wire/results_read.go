@@ -22,6 +22,8 @@ const (
 	MaxSmallBytes = 64 << 10
 	// MaxUserPages is how many pages a controller serves to one user at a time. More requests wait.
 	MaxUserPages = 4
+	// MaxPages is how many it serves to all users together.
+	MaxPages = 16
 	// MaxFetchID is the length of the longest ResultsPageRequest.Fetch.
 	MaxFetchID = 64
 )
@@ -92,7 +94,7 @@ type JobResults struct {
 	// Objects contains uncompressed objects by their SHA-256 in hex, which the client must verify.
 	// It lacks those that are lost or did not fit.
 	Objects map[string][]byte `cbor:"6,keyasint,omitempty"`
-	// Full means that the page had no room for something other than the contents of Small. A page
+	// Full means that the page had no room or time for something other than the contents of Small. A page
 	// with fewer jobs may have it.
 	Full bool `cbor:"7,keyasint,omitempty"`
 }
@@ -117,6 +119,60 @@ type FileContents struct {
 	Data []byte `cbor:"2,keyasint,omitempty"`
 }
 
-// MaxJobResults is the size of the largest encoded JobResults. Besides MaxPageBytes, it can have a
-// view and the paths from the request.
+// MaxJobResults limits an encoded JobResults, and also a whole response. Besides MaxPageBytes, that
+// has views, layers and the names from the request.
 const MaxJobResults = 2 * MaxPageBytes
+
+// PageOrder is one host's share of a page. It follows a StreamOpen with Page as a message of
+// package codec, because it can exceed a frame. The host answers each directory in turn with a
+// DirectoryFiles.
+type PageOrder struct {
+	Directories []DirectoryQuery `cbor:"1,keyasint"`
+	// Room is how many bytes the listings and small files may have. Named files do not count.
+	Room int64 `cbor:"2,keyasint,omitempty"`
+}
+
+// MaxPageOrder limits an encoded PageOrder: the names from a request, and an owner for each job.
+const MaxPageOrder = 2 * MaxBody
+
+// DirectoryQuery is the part of a ResultsQuery that a host answers.
+type DirectoryQuery struct {
+	Directory uint64 `cbor:"1,keyasint"` // see model.Job.DirectoryNumber
+	Owner     string `cbor:"2,keyasint"` // see model.OwnerKey
+	Lease     uint64 `cbor:"3,keyasint"` // of the last attempt that ran in the directory
+
+	List  bool         `cbor:"4,keyasint,omitempty"`
+	Small bool         `cbor:"5,keyasint,omitempty"`
+	Files []ListedFile `cbor:"6,keyasint,omitempty"`
+}
+
+// DirectoryFiles is the answer to a DirectoryQuery.
+type DirectoryFiles struct {
+	Found HostFiles `cbor:"1,keyasint"`
+	Full  bool      `cbor:"2,keyasint,omitempty"` // see JobResults.Full
+}
+
+// PageRoom is the space that is left in a part of a page.
+type PageRoom struct{ left, reserved int64 }
+
+// NewPageRoom returns a room of size bytes. Half of it is closed to the contents of
+// ResultsQuery.Small, so that those of the first jobs do not displace the listings of the last.
+func NewPageRoom(size int64) PageRoom { return PageRoom{left: size, reserved: size / 2} }
+
+// Take uses size bytes, and reports whether they were left.
+func (r *PageRoom) Take(size int64) bool { return r.take(size, 0) }
+
+// TakeSmall is Take for the contents of ResultsQuery.Small.
+func (r *PageRoom) TakeSmall(size int64) bool { return r.take(size, r.reserved) }
+
+func (r *PageRoom) take(size, leave int64) bool {
+	if size > r.left-leave {
+		return false
+	}
+	r.left -= size
+	return true
+}
+
+// PageOverhead exceeds the bytes that encoding adds to each file or object in a page, including an
+// object's hash.
+const PageOverhead = 80

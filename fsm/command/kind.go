@@ -75,6 +75,7 @@ const (
 	KindVolumeDelete   Kind = 67
 
 	KindResultsFetched Kind = 68
+	KindResultsRead    Kind = 69
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -174,6 +175,8 @@ func (k Kind) String() string {
 		return "results.delete"
 	case KindResultsFetched:
 		return "results.fetched"
+	case KindResultsRead:
+		return "results.read"
 	case KindGroupSet:
 		return "group.set"
 	case KindGroupRemove:
@@ -292,6 +295,8 @@ func newBody(k Kind) any {
 		return new(ResultsDelete)
 	case KindResultsFetched:
 		return new(ResultsFetched)
+	case KindResultsRead:
+		return new(ResultsRead)
 	case KindGroupSet:
 		return new(GroupSet)
 	case KindGroupRemove:
@@ -410,6 +415,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindResultsDelete, true
 	case *ResultsFetched:
 		return KindResultsFetched, true
+	case *ResultsRead:
+		return KindResultsRead, true
 	case *GroupSet:
 		return KindGroupSet, true
 	case *GroupRemove:

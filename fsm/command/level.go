@@ -123,6 +123,7 @@ var additions = levelTable{
 	kindAt[LeaderTransfer](LevelAuditedActions),
 	kindAt[VolumeDelete](LevelAuditedActions),
 	kindAt[ResultsFetched](LevelReceipts),
+	kindAt[ResultsRead](LevelResultsRead),
 
 	fieldAt(LevelRevokedNames, func(b *TokenCreate) bool { return b.SameUser }),
 	fieldAt(LevelRevokedNames, func(b *PersonSet) bool { return b.SameUser }),

@@ -17,7 +17,7 @@ var reports = []Kind{KindEpochBegin, KindAgentRegister, KindJobStart, KindJobFin
 var kindLevels = map[Kind]uint32{KindJobRequeue: 3, KindJobChange: 3, KindResultsSave: 4, KindResultsReport: 4,
 	KindServiceSet: 4, KindServiceStart: 4, KindServiceStop: 4, KindServiceRemove: 4, KindServiceWake: 4,
 	KindResultsRelease: 5, KindResultsEvict: 5, KindServiceChange: 5, KindGroupSet: 5, KindGroupRemove: 5, KindResultsDelete: 6, KindClockSet: 6, KindTokenUse: 7, KindPersonSet: 7, KindSignIn: 7, KindIssuerRemove: 7, KindIssuerSet: 7, KindProblemSet: 7,
-	KindLeaderTransfer: 9, KindVolumeDelete: 9, KindResultsFetched: 11}
+	KindLeaderTransfer: 9, KindVolumeDelete: 9, KindResultsFetched: 11, KindResultsRead: 11}
 
 // decodedByAll is the last level of levelOf whose fields the base build decodes, so that they need no row.
 const decodedByAll = 2

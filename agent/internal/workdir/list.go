@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"time"
@@ -61,23 +62,28 @@ func (d *Dirs) ServeResultsAt(ctx context.Context, pipe, dir string, retention t
 		return
 	}
 	stop := context.AfterFunc(ctx, func() { _ = out.Close() })
-	o := readOrigin(dir)
-	listed := Selection{Paths: o.resultPaths()}
-	if o.KeepsAll {
-		listed.Part = model.PartAll
-	}
 	// An error needs no handling: the reader has either left or will detect the truncated
 	// listing.
-	_ = resultlist.Write(out, func(yield func(bundle.Entry, error) bool) {
+	_ = resultlist.Write(out, d.ownersListing(ctx, dir), retention, deletionsOf(dir)...)
+	stop()
+	_ = out.Close()
+	_ = os.Remove(pipe) // Sweep retries after a failure
+}
+
+// ownersListing yields the results in dir as rc files shows them.
+func (d *Dirs) ownersListing(ctx context.Context, dir string) iter.Seq2[bundle.Entry, error] {
+	return func(yield func(bundle.Entry, error) bool) {
+		o := readOrigin(dir)
+		listed := Selection{Paths: o.resultPaths()}
+		if o.KeepsAll {
+			listed.Part = model.PartAll
+		}
 		for f, err := range d.results(ctx, dir, listed) {
 			if !yield(f.Entry, explainListing(err)) {
 				return
 			}
 		}
-	}, retention, deletionsOf(dir)...)
-	stop()
-	_ = out.Close()
-	_ = os.Remove(pipe) // Sweep retries after a failure
+	}
 }
 
 // awaitReader waits until a pipe has a reader, and opens it for writing.

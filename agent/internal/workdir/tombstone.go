@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
+	"strconv"
 	"time"
 
 	"rcd/internal/durable"
@@ -45,6 +45,11 @@ type tombstone struct {
 	Cause cause     `json:"cause"`
 }
 
+// message tells the job's owner about the deletion.
+func (t tombstone) message(host string) string {
+	return fmt.Sprintf("host %s deleted the directory of the job on %s, because %s", host, dateOf(t.At), t.Cause.text())
+}
+
 // addTombstone records a deletion. The caller holds d.removing.
 func (d *Dirs) addTombstone(t tombstone) error {
 	line, err := json.Marshal(t)
@@ -71,15 +76,25 @@ func (d *Dirs) addTombstone(t tombstone) error {
 
 // lastTombstone returns the newest tombstone of a job.
 func (d *Dirs) lastTombstone(j Job) (tombstone, bool) {
+	t, found := d.lastTombstones(j.Cluster, map[uint64]bool{j.Number: true})[j.Number]
+	return t, found
+}
+
+// lastTombstones returns the newest tombstone of each of the jobs that has one.
+func (d *Dirs) lastTombstones(cluster string, jobs map[uint64]bool) map[uint64]tombstone {
 	all, _ := os.ReadFile(filepath.Join(d.DataDir, tombstoneFile)) // missing until the first deletion
-	mark := fmt.Appendf(nil, `"job":%d,`, j.Number)
-	for _, line := range slices.Backward(bytes.Split(all, []byte("\n"))) {
+	last := map[uint64]tombstone{}
+	for line := range bytes.Lines(all) {
+		// Find the number first, because decoding every line is slow.
+		_, rest, _ := bytes.Cut(line, []byte(`"job":`))
+		digits, _, _ := bytes.Cut(rest, []byte(","))
+		number, err := strconv.ParseUint(string(digits), 10, 64)
 		var t tombstone
-		if bytes.Contains(line, mark) && json.Unmarshal(line, &t) == nil && t.Cluster == j.Cluster {
-			return t, true
+		if err == nil && jobs[number] && json.Unmarshal(line, &t) == nil && t.Cluster == cluster {
+			last[number] = t
 		}
 	}
-	return tombstone{}, false
+	return last
 }
 
 // Deleted reports whether a job's files were deleted, with a message for the user. ran means that
@@ -104,7 +119,7 @@ func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 	if !found {
 		return gone, ran
 	}
-	gone.Message = fmt.Sprintf("host %s deleted the directory of the job on %s, because %s", host, dateOf(t.At), t.Cause.text())
+	gone.Message = t.message(host)
 	ranInThisGeneration := t.Generation == generation && t.Cause != causeUnstarted
 	return gone, ran || ranInThisGeneration
 }
