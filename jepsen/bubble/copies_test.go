@@ -167,6 +167,55 @@ func TestRestartedControllerFetchesCopyFromPeers(t *testing.T) {
 	})
 }
 
+// Hosts delete old logs, so after a restart they exist only in copies that have yet to be loaded.
+func TestLogsAreWholeRightAfterARestart(t *testing.T) {
+	for name, leaderHasCopy := range map[string]bool{"own copy": true, "copy of a peer": false} {
+		t.Run(name, func(t *testing.T) {
+			var loaded atomic.Pointer[time.Time]
+			slowDisks := func(id string, config *ctl.Config, deps *ctl.Deps) {
+				if id == "c1" && !leaderHasCopy {
+					config.OutputCopies.Bytes = 0
+				}
+				deps.Disk = func(dir string) (size, free int64, err error) {
+					for at := loaded.Load(); at != nil && filepath.Base(dir) == "output" && time.Now().Before(*at); at = loaded.Load() {
+						time.Sleep(100 * time.Millisecond)
+					}
+					return 100 << 30, 50 << 30, nil
+				}
+			}
+			inFleetOf(t, slowDisks, func(t *testing.T, f *fleet) {
+				job := f.run("box:gpu0")
+				f.box.Print(job, "done\n")
+				f.box.Exit(job, 0)
+				if leaderHasCopy {
+					f.copied(3, 1)
+				} else {
+					f.copied(2, 1)
+				}
+				f.box.Delete(job)
+				for _, n := range f.nodes {
+					f.stop(n)
+				}
+				loaded.Store(new(time.Now().Add(time.Hour)))
+				for _, n := range f.nodes {
+					f.restart(n)
+				}
+				first := f.nodes[0]
+				polling.True(t, "the host on the first controller", func() bool {
+					if f.leader() != first {
+						_, _ = f.rc.TransferLeadership(t.Context(), first.ID) // repeated until it succeeds
+					}
+					return first.Controller.Attached("box")
+				})
+				loaded.Store(new(time.Now().Add(3 * time.Second)))
+				if got, _ := f.logs(first, job); got != "done\n" {
+					t.Errorf("%q", got)
+				}
+			})
+		})
+	}
+}
+
 func TestLeaderWithoutCopyReadsFromPeer(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		job := f.run("box:gpu0")

@@ -104,6 +104,7 @@ type Copier struct {
 	log    *slog.Logger
 	// store is nil until the cluster ID is known and the directory was read.
 	store   atomic.Pointer[copies.Store]
+	awaited chan chan struct{} // Run tries to open the store, and then closes what it has received
 	pace    pace
 	running *lane
 	ended   *lane
@@ -146,6 +147,7 @@ func New(c Controller, config Config) *Copier {
 		perJob: config.PerJob, disk: config.Disk, log: config.Logger, inBacklog: map[uint64]bool{},
 		running: newLane(maxCopying), ended: newLane(maxFinishing),
 		tasks: map[uint64]*task{}, hosts: map[string]bool{}, below: math.MaxUint64,
+		awaited: make(chan chan struct{}),
 	}
 	k.SetLimit(config.Limit)
 	return k
@@ -156,6 +158,23 @@ func (k *Copier) SetLimit(limit copies.Limit) { k.limit.Store(&limit) }
 
 // Store returns the copies, or nil if they are disabled or not open yet.
 func (k *Copier) Store() *copies.Store { return k.store.Load() }
+
+// AwaitStore waits until the copies on disk are loaded, unless they are disabled or cannot be
+// opened, or ctx ends. Readers call it first, or they would report logs as missing after a restart.
+func (k *Copier) AwaitStore(ctx context.Context) {
+	if k.store.Load() != nil {
+		return
+	}
+	tried := make(chan struct{})
+	select {
+	case k.awaited <- tried:
+	case <-ctx.Done():
+	}
+	select {
+	case <-tried:
+	case <-ctx.Done():
+	}
+}
 
 // Pending returns the number of ended jobs whose copies waited or were in progress at the last check.
 func (k *Copier) Pending() int { return int(k.pending.Load()) }
@@ -207,7 +226,7 @@ func (k *Copier) Attached(host string) {
 // Run starts copies and checks the disk until ctx ends.
 func (k *Copier) Run(ctx context.Context) {
 	cleaned, retried := time.Now(), time.Now()
-	for clock.Tick(ctx, copyTick) == nil {
+	for k.awaitTick(ctx) {
 		store := k.openStore(ctx)
 		if store == nil {
 			continue
@@ -229,6 +248,24 @@ func (k *Copier) Run(ctx context.Context) {
 		k.startBacklog()
 		k.planTurns(store, returned)
 		k.pending.Store(k.countPending())
+	}
+}
+
+// awaitTick waits for the next copyTick, and returns false if ctx ends first. Meanwhile it opens
+// the store for AwaitStore.
+func (k *Copier) awaitTick(ctx context.Context) bool {
+	tick := time.NewTimer(clock.UntilTick(copyTick))
+	defer tick.Stop()
+	for {
+		select {
+		case tried := <-k.awaited:
+			k.openStore(ctx)
+			close(tried)
+		case <-tick.C:
+			return true
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 
