@@ -44,15 +44,16 @@ func TestTheMergeHeaderAppliesOnlyToItsOwnSubmission(t *testing.T) {
 	})
 }
 
-func TestAfterASuccessAProgressBarIsTheLastLineOnlyIfThereIsNoOther(t *testing.T) {
+func TestAfterASuccessAProgressBarIsTheLastLineOnlyIfItHasAScoreOrThereIsNoOther(t *testing.T) {
 	longBar := strings.Repeat("\r 50%|#####     | 5/10", lastLineBytes) + "\r100%\n"
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
-		n.submitArray(rangeOf(submitTrue, 4))
+		n.submitArray(rangeOf(submitTrue, 5))
 		c.runMember(1, "accuracy 0.9\n\r 50%\r100%\n", 0)
 		c.runMember(2, "accuracy 0.8\n"+longBar, 0)
 		c.runMember(3, longBar, 0)
 		c.runMember(4, "accuracy 0.7\n\r 50%", 1)
-		want := []string{"accuracy 0.9", "accuracy 0.8", "100%", "50%"}
+		c.runMember(5, "loading\n\r 50% acc=0.1\r100% acc=0.6\n"+longBar, 0)
+		want := []string{"accuracy 0.9", "accuracy 0.8", "100%", "50%", "100% acc=0.6"}
 		for _, via := range []string{"c1", "c2"} {
 			if got := c.nodes[via].lastLines("a-1"); !slices.Equal(got, want) {
 				t.Errorf("through %s: %q, want %q", via, got, want)

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"rcd/client"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -51,7 +52,7 @@ func columnsOf(a *wire.Array) []column {
 			}
 			return strconv.FormatInt(m.DurationMS, 10)
 		}},
-		column{Heading: "Last line", Key: byLastLine, cell: func(m *wire.ArrayMember) string { return m.LastLine }},
+		column{Heading: "Last line", Key: byLastLine, cell: func(m *wire.ArrayMember) string { return textfmt.FromScore(m.LastLine) }},
 	)
 }
 

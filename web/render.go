@@ -89,6 +89,7 @@ var functions = template.FuncMap{
 	"serviceClass": serviceClass,
 	"words":        shortWords,
 	"wholeWords":   wholeWords,
+	"fromScore":    textfmt.FromScore,
 	"brief":        func(text string) string { return textfmt.Ellipsis(text, wire.MaxLastLine) },
 	"milliseconds": func(ms int64) string { return duration(time.Duration(ms) * time.Millisecond) },
 }

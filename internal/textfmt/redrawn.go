@@ -18,13 +18,13 @@ const EraseAbove = "\x1b[1A\x1b[2K"
 func blank(state string) bool { return strings.TrimSpace(printed(state)) == "" }
 
 // TrimBars returns an output without the progress bars at its end, and without the blank lines around them.
-// An output whose last line is no bar stays as it is.
+// A bar that shows a score, such as acc=0.9, is a result and stays, like a line that is no bar.
 func TrimBars(output string) string {
 	for rest := output; rest != ""; {
 		at := strings.LastIndexByte(rest, '\n')
 		line := strings.TrimRight(rest[at+1:], "\r")
 		rest = rest[:max(at, 0)]
-		if isBar(line) {
+		if isBar(line) && !score().MatchString(printed(line[strings.LastIndexByte(line, '\r')+1:])) {
 			output = rest
 		} else if !blank(line) {
 			break
@@ -33,9 +33,23 @@ func TrimBars(output string) string {
 	return output
 }
 
+// FromScore returns a progress bar from its first score on, after an ellipsis, because tqdm shows
+// scores last. It returns any other line as it is.
+func FromScore(line string) string {
+	at := score().FindStringIndex(line)
+	if at == nil || !drawnBar().MatchString(line[:at[0]]) {
+		return line
+	}
+	return "…" + strings.TrimSuffix(line[at[0]:], "]")
+}
+
 var (
+	// drawnBar matches the bar or the rate of tqdm, or the bar of rich.
+	drawnBar = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`%\||it/s|s/it|━━`) })
 	// progress matches a percentage, a count such as 3/10, or the rate of tqdm.
 	progress = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\d ?%|\d/\d|it/s|s/it|B/s`) })
+	// score matches name=value and name = value, but not a bar that is drawn as [===>  ].
+	score = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\pL([^\s=]*[\pL\d_)\]%])? *= *[^\s=>\]|]`) })
 	// behindTqdm matches text that was printed behind the times with which a bar of tqdm ends.
 	behindTqdm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\[\d+:\d\d.*\][^\]]*[^\]\s]\s*$`) })
 )

@@ -6,7 +6,7 @@ import (
 )
 
 func TestOnlyProgressBarsAreTrimmed(t *testing.T) {
-	const tqdm = "\r  0%|   | 0/9 [00:00<?, ?it/s]\r100%|###| 9/9 [00:01<00:00, 9.1it/s, loss=[1]]"
+	const tqdm = "\r  0%|   | 0/9 [00:00<?, ?it/s]\r100%|###| 9/9 [00:01<00:00, 9.1it/s, [1]]"
 	for output, want := range map[string]string{
 		"":                                      "",
 		"acc 91%\n\n":                           "acc 91%",
@@ -27,6 +27,33 @@ func TestOnlyProgressBarsAreTrimmed(t *testing.T) {
 		if got, _ := LastLine(TrimBars(output)); got != want {
 			t.Errorf("%q: %q, want %q", output, got, want)
 		}
+	}
+}
+
+func TestABarWithAScoreIsNotTrimmed(t *testing.T) {
+	const plain = "\r  0%|   | 0/9\r100%|###| 9/9 [00:01<00:00, 9.1it/s]\n"
+	for state, counts := range map[string]bool{
+		"100%|###| 9/9 [00:01<00:00, 9.1it/s, acc=0.93]":     true,
+		"val/top1 = 93%: 100%|###| 9/9 [00:01<00:00, 9it/s]": true,
+		"Training ━━━━ 100% loss=  -1.5":                     true,
+		"9/9 [=========] F(x)=nan":                           true,
+		"9/9 [=========] - 1s":                               false,
+		"model.bin 50%[====>    ] 1.2MB/s":                   false,
+		"model.bin[=    ] 10%":                               false,
+		"Downloading ====== 100%":                            false,
+	} {
+		want := "earlier"
+		if counts {
+			want = state
+		}
+		for _, after := range []string{"", "\n", "\n" + plain} {
+			if got, _ := LastLine(TrimBars("earlier\n\r0%\r" + state + after)); got != want {
+				t.Errorf("%q: %q, want %q", state+after, got, want)
+			}
+		}
+	}
+	if got, _ := LastLine(TrimBars("acc 0.9\n\r50% loss=1\r          \r")); got != "acc 0.9" {
+		t.Errorf("after an erased bar: %q", got)
 	}
 }
 

@@ -64,6 +64,13 @@ func Print(w io.Writer, format string, list *wire.ArrayMembers) error {
 	if format != table.FormatWide {
 		values = fitValues(rows, values, room)
 	}
+	roomForLast := room + table.MinLast - width(rows, values...)
+	rest[len(rest)-1].Cell = func(m member) string {
+		if m.Result == wire.ArraySucceeded && utf8.RuneCountInString(m.LastLine) > roomForLast {
+			m.LastLine = textfmt.FromScore(m.LastLine)
+		}
+		return lastText(m)
+	}
 	listing := table.Listing[member]{
 		Name:    func(m member) string { return m.JobID },
 		State:   func(m member) string { return m.State },

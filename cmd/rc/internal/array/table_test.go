@@ -59,6 +59,14 @@ func TestEachRowOfANarrowTableShowsItsValueResultAndLastLine(t *testing.T) {
 	}
 }
 
+func TestANarrowTableShowsTheScoreOfAProgressBar(t *testing.T) {
+	list := failedMembers([]string{"seed"}, "100%|██████████| 100/100 [00:01<00:00, 91.20it/s, val/acc=0.93]", []string{"1"})
+	list.Members[0].Result = wire.ArraySucceeded
+	if text := printed(t, table.FormatTable, list); !strings.HasSuffix(text, " …val/acc=0.93\n") {
+		t.Error(text)
+	}
+}
+
 func TestCSVKeepsNumbersAndHasNoFormulas(t *testing.T) {
 	list := failedMembers([]string{"lr", "result", "text"}, "=1+1", []string{"-1e-3", "-1+A1", "a,\"b\"\n\x1b[2J"})
 	rows, err := csv.NewReader(strings.NewReader(printed(t, FormatCSV, list))).ReadAll()
