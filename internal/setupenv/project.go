@@ -29,8 +29,45 @@ type copied struct {
 	target string
 }
 
-// copyProject copies the submitted files to a new directory. The caller closes the root.
-func copyProject(from *files, dir string) (*project, error) {
+// entryFilter selects entries of a project. It must also select the directories above them.
+type entryFilter func(name string, info fs.FileInfo) bool
+
+func anyEntry(string, fs.FileInfo) bool { return true }
+
+// launcherSettings are the patterns of the files in which pyenv, asdf or mise looks up which Python
+// to start.
+var launcherSettings = []string{".*", "*.toml", "*/*.toml", ".config/*/*.toml"}
+
+// readable selects the entries that the build can read. Commands and installers can read any. A
+// build without them only starts Python.
+func (w *builder) readable() entryFilter {
+	if w.installs() || w.needsUV() {
+		return anyEntry
+	}
+	wanted := map[string]bool{}
+	top, _ := filepath.EvalSymlinks(w.Files) // the directory is open
+	for _, pattern := range launcherSettings {
+		names, _ := fs.Glob(w.files.root.FS(), pattern) // the pattern is valid
+		for _, name := range names {
+			target, _ := filepath.EvalSymlinks(filepath.Join(top, name))
+			if info, err := os.Stat(target); err != nil || info.IsDir() || info.Size() > maxVersionFile {
+				continue
+			}
+			for _, file := range []string{name, strings.TrimPrefix(target, top+"/")} {
+				for ; filepath.IsLocal(file) && file != "."; file = filepath.Dir(file) {
+					wanted[file] = true
+				}
+			}
+		}
+	}
+	return func(name string, info fs.FileInfo) bool {
+		return wanted[name] || info.Mode().Type() == fs.ModeSymlink // a link can lead to another
+	}
+}
+
+// copyProject copies the wanted entries of the submitted files to a new directory. The caller closes
+// the root.
+func copyProject(from *files, dir string, wanted entryFilter) (*project, error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -40,10 +77,10 @@ func copyProject(from *files, dir string) (*project, error) {
 	}
 	p := &project{root: root, dirs: map[string]bool{".": true}, copied: map[string]copied{}}
 	err = walk(from.root.Name(), func(name string, info fs.FileInfo) error {
-		switch submitted := from.isSubmitted(name); {
-		case !submitted && info.IsDir():
+		switch selected := from.isSubmitted(name) && wanted(name, info); {
+		case !selected && info.IsDir():
 			return fs.SkipDir
-		case !submitted:
+		case !selected:
 			return nil
 		case name == packagelist.FileName && !info.IsDir(): // the cache key already covers it
 			return nil

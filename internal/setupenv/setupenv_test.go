@@ -328,7 +328,7 @@ func TestAllFilesCountIfTheWatchFails(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, "unread"), nil, 0o600))
 	root, err := os.OpenRoot(dir)
 	must(t, err)
-	p, err := copyProject(&files{root: root}, filepath.Join(t.TempDir(), projectDir))
+	p, err := copyProject(&files{root: root}, filepath.Join(t.TempDir(), projectDir), anyEntry)
 	must(t, err)
 	opened, err := watch(p.root.Name(), map[string]bool{"missing": true}).stop()
 	if used := p.used(opened); err == nil || !used["unread"] {
