@@ -35,6 +35,7 @@ type smallGit struct {
 	tree    *Tree
 	top     string            // root of the real repository
 	temp    string            // scratch directory
+	own     ownGit
 	files   map[string][]byte // generated files, by path relative to .git
 	objects []string
 	ignored func() map[string]bool // listIgnored, cached
@@ -56,8 +57,9 @@ func (t *Tree) AddGit(ctx context.Context) error {
 	defer func() { _ = os.RemoveAll(temp) }()
 	g := &smallGit{ctx: ctx, tree: t, top: filepath.Join(t.Dir, t.wayUp()), temp: temp, files: map[string][]byte{}}
 	g.ignored = sync.OnceValue(g.listIgnored)
+	g.own = g.findOwn()
 	// The history takes many short git commands, which can run while git checks the files.
-	history := &smallGit{ctx: ctx, tree: t, top: g.top, temp: filepath.Join(temp, "unused"), files: map[string][]byte{}}
+	history := &smallGit{ctx: ctx, tree: t, top: g.top, own: g.own, temp: filepath.Join(temp, "unused"), files: map[string][]byte{}}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		history.addHistory()
@@ -126,13 +128,23 @@ func (g *smallGit) find(args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// ownFile returns the path of a file in the real .git.
-func (g *smallGit) ownFile(name string) string {
-	file := g.find("rev-parse", "--git-path", name)
-	if filepath.IsAbs(file) {
-		return file
+// ownGit describes the real repository.
+type ownGit struct {
+	root           string // the ID of the commit's tree
+	index, shallow string // the paths of these files
+}
+
+func (g *smallGit) findOwn() ownGit {
+	out := g.find("rev-parse", g.tree.Commit+"^{tree}", "--git-path", "index", "--git-path", "shallow")
+	root, paths, _ := strings.Cut(out, "\n")
+	indexDir, shallow, _ := strings.Cut(paths, "/index\n") // a path can contain line breaks
+	fromTop := func(file string) string {
+		if filepath.IsAbs(file) {
+			return file
+		}
+		return filepath.Join(g.top, file)
 	}
-	return filepath.Join(g.top, file)
+	return ownGit{root: root, index: fromTop(indexDir + "/index"), shallow: fromTop(shallow)}
 }
 
 // addHistory adds HEAD, the nearest tags and the commits that git describe counts.
@@ -145,18 +157,23 @@ func (g *smallGit) addHistory() {
 	var tags, forks []string
 	for _, kind := range [][]string{{"--tags"}, {}, {"--tags", "--match", "*[0-9]*"}} { // the last is for setuptools-scm
 		tag := g.find(slices.Concat([]string{"describe", "--abbrev=0"}, kind, []string{head})...)
+		if tag == "" && tags == nil { // the other kinds are subsets of the first
+			break
+		}
 		if ref := "refs/tags/" + tag; tag != "" && !slices.Contains(tags, ref) {
-			_, ends := g.commits("^" + ref)
+			_, ends, _ := g.commits("^" + ref)
 			tags, forks = append(tags, ref), append(append(forks, ref), ends...)
 		}
 	}
 	// Extend the history until every branch merged after a tag reaches an ancestor of that tag.
 	// Otherwise git describe would count too many commits.
 	var since []string
-	if base := g.find(append([]string{"merge-base", "--octopus"}, forks...)...); base != "" {
-		since = []string{"^" + base}
+	if forks != nil {
+		if base := g.find(append([]string{"merge-base", "--octopus"}, forks...)...); base != "" {
+			since = []string{"^" + base}
+		}
 	}
-	commits, ends := g.commits(since...)
+	commits, ends, roots := g.commits(since...)
 	if len(commits) > maxCommits {
 		commits, tags = nil, nil
 	}
@@ -169,10 +186,9 @@ func (g *smallGit) addHistory() {
 	}
 	g.objects = slices.Concat(g.objects, commits, ends)
 	if len(commits) > 0 {
-		roots := g.find(append([]string{"rev-list", "--max-parents=0", head}, since...)...)
-		g.addOldestTrees(append(strings.Fields(roots), ends...))
+		g.addOldestTrees(append(roots, ends...))
 	}
-	shallow, _ := os.ReadFile(g.ownFile("shallow")) // exists only in shallow clones
+	shallow, _ := os.ReadFile(g.own.shallow) // exists only in shallow clones
 	if ends = append(ends, strings.Fields(string(shallow))...); len(ends) > 0 {
 		g.files["shallow"] = []byte(strings.Join(ends, "\n") + "\n")
 	}
@@ -192,17 +208,22 @@ func (g *smallGit) addOldestTrees(commits []string) {
 	g.objects = append(g.objects, strings.Fields(string(trees))...)
 }
 
-// commits returns the commits from HEAD back to limit, and the boundary commits just beyond them.
-func (g *smallGit) commits(limit ...string) (commits, ends []string) {
-	args := append([]string{"rev-list", "--boundary", fmt.Sprint("--max-count=", maxCommits+1), g.tree.Commit}, limit...)
-	for id := range strings.FieldsSeq(g.run("", args...)) {
+// commits returns the commits from HEAD back to limit, the boundary commits just beyond them, and
+// those of the former that have no parents.
+func (g *smallGit) commits(limit ...string) (commits, ends, roots []string) {
+	args := append([]string{"rev-list", "--boundary", "--parents", fmt.Sprint("--max-count=", maxCommits+1), g.tree.Commit}, limit...)
+	for line := range strings.Lines(g.run("", args...)) {
+		id, _, hasParents := strings.Cut(strings.TrimSpace(line), " ")
 		if end, isEnd := strings.CutPrefix(id, "-"); isEnd {
 			ends = append(ends, end)
-		} else {
-			commits = append(commits, id)
+			continue
+		}
+		commits = append(commits, id)
+		if !hasParents {
+			roots = append(roots, id)
 		}
 	}
-	return commits, ends
+	return commits, ends, roots
 }
 
 // addIndex adds HEAD's trees, an index with the timestamps of unchanged files, and the committed
@@ -221,7 +242,7 @@ func (g *smallGit) addIndex() {
 		}
 	}
 	var skipped, blobs strings.Builder
-	root := g.find("rev-parse", g.tree.Commit+"^{tree}")
+	root := g.own.root
 	g.objects = append(g.objects, root)
 	listing := g.cached("git-tree", root, func() []byte { return []byte(g.run("", "ls-tree", "-rtz", root)) })
 	for line := range strings.SplitSeq(string(listing), "\x00") {

@@ -38,7 +38,7 @@ func (g *smallGit) indexFile() string { return filepath.Join(g.temp, "index") }
 // prepareIndex creates an index of HEAD with the current timestamps of all unchanged files, and returns
 // the paths of the other files.
 func (g *smallGit) prepareIndex() (differs map[string]bool) {
-	own := g.ownFile("index")
+	own := g.own.index
 	var ownIndex []byte
 	info, err := os.Stat(own)
 	hasIndex := err == nil // without one, git reads all files

@@ -4,6 +4,7 @@ package worktree
 
 import (
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -64,5 +65,17 @@ func TestTheCacheRejectsOtherKeysAndDamagedFiles(t *testing.T) {
 		if _, found := tree.ReadCache("slot", "key"); found {
 			t.Errorf("found a value in a file truncated to %d bytes", size)
 		}
+	}
+}
+
+func TestAnUnchangedRepositoryNeedsFewProcesses(t *testing.T) {
+	dir, cache, trace := t.TempDir(), t.TempDir(), t.TempDir()
+	withGit(t, dir, oldCommit)
+	sendCached(t, dir, cache)
+	t.Setenv("GIT_TRACE", trace+"/log")
+	sendCached(t, dir, cache)
+	const want = 10 // including two for the list of files
+	if ran := withGit(t, trace, "grep built-in log"); strings.Count(ran, "\n") > want {
+		t.Errorf("want at most %d processes, got:\n%s", want, ran)
 	}
 }
