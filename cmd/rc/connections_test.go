@@ -145,10 +145,14 @@ func TestACommandConnectsOnceAndKeepsItsIdentity(t *testing.T) {
 
 func TestAFetchConnectsWhileTheJobRuns(t *testing.T) {
 	c := newCountingController(t, "")
+	begun := time.Now()
 	c.beforeEnd = sync.OnceFunc(func() {
 		// Hold the job's end until rc has opened its connections.
 		if !waitUntil(func() bool { return c.checks.Load() >= fetchConnections }) {
 			t.Errorf("rc prepared %d connections, want %d", c.checks.Load(), fetchConnections)
+		}
+		if took := time.Since(begun); took < prepareAfter {
+			t.Errorf("rc prepared them after %v, which delays the end of a short job", took)
 		}
 		c.take()
 	})

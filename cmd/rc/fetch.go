@@ -263,6 +263,10 @@ func (a *app) addFetched(report *fetch.Report) {
 // the job's results and of an output volume, and one for requests.
 const fetchConnections = 3
 
+// prepareAfter is how long a job runs before rc opens more connections for its fetch. Opening them
+// occupies the idle connection, on which a shorter job's end and small results arrive sooner.
+const prepareAfter = time.Second
+
 // prepareFetch keeps connections to the leader open while a job runs, so that fetchAtEnd needs no
 // handshakes. It also looks up the user's identity, which is then cached. It ignores errors,
 // because the fetch repeats a failed lookup and reports any error itself.
@@ -283,6 +287,11 @@ func (a *app) prepareFetch(volumes model.Volumes) (stop func()) {
 		_, _ = quiet.Owner(ctx, c, "")
 		if volumes.HasOutputs() {
 			_, _ = cluster.VolumeState(ctx, "")
+		} else {
+			select {
+			case <-ctx.Done():
+			case <-time.After(prepareAfter):
+			}
 		}
 		c.KeepPrepared(ctx, fetchConnections)
 	})
