@@ -10,6 +10,7 @@ import (
 
 	"rcd/api/internal/eventlog"
 	"rcd/fsm/command"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -33,6 +34,7 @@ func (s *server) arrayRoutes() []route {
 			summary: "List the members of an array with their values and results.",
 			query: append([]parameter{
 				{"result", "only members with this result: queued, running, succeeded, failed or cancelled", ""},
+				{"tasks", "only members with these indexes, such as 1-3,7; in an array from sbatch, with these task IDs", ""},
 				{"last_line", "add the last line of each member's output; the page can then end before the limit", false},
 				{"limit", "maximum number of members, 1 to 10000 (the default)", 0},
 				{"cursor", "next_cursor of the previous page: the ID of the job with which the page begins", ""},
@@ -247,6 +249,7 @@ const maxMembersBytes = 8 << 20
 // membersQuery selects one page of the jobs in an array.
 type membersQuery struct {
 	result    wire.ArrayState // list only jobs with this result; "" lists all
+	tasks     typed.Spans     // list only jobs with these task IDs; nil lists all
 	from      uint64          // the lowest job number
 	limit     int
 	lastLines bool
@@ -260,6 +263,12 @@ func parseMembers(r *http.Request) (membersQuery, error) {
 	}
 	if want.result != "" && !slices.Contains(wire.ArrayStates(), want.result) {
 		return want, badRequest("result %q is unknown; use queued, running, succeeded, failed or cancelled", want.result)
+	}
+	if text := q.Get("tasks"); text != "" {
+		var ok bool
+		if want.tasks, ok = typed.ParseSpans(text); !ok || len(want.tasks) > wire.MaxTaskSpans {
+			return want, badRequest("invalid tasks; use at most %d numbers and ranges, such as 1-3,7", wire.MaxTaskSpans)
+		}
 	}
 	if text := q.Get("cursor"); text != "" {
 		var ok bool
@@ -297,11 +306,14 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 		if want.result != "" && memberState(job) != want.result {
 			continue
 		}
+		member := v.wireMember(who, job)
+		if want.tasks != nil && !want.tasks.Has(out.Array.TaskOf(&member)) {
+			continue
+		}
 		if len(rows) == want.limit || bytes > maxMembersBytes {
 			out.NextCursor = job.ID()
 			break
 		}
-		member := v.wireMember(who, job)
 		bytes += len(member.Message) + textBytes(member.Values)
 		rows, out.Members = append(rows, job), append(out.Members, member)
 	}

@@ -113,10 +113,11 @@ func TestMembersAreListedByResultAndInPages(t *testing.T) {
 		c.start(4)
 		c.advance(time.Second)
 		for query, want := range map[string]string{
-			"":                   "j-2 0 [1 a] succeeded 2000, j-3 1 [1 b] failed 2000, j-4 2 [2 a] running 1000, j-5 3 [2 b] queued 0, ",
-			"result=failed":      "j-3 1 [1 b] failed 2000, ",
-			"result=cancelled":   "",
-			"limit=1&cursor=j-3": "j-3 1 [1 b] failed 2000, j-4",
+			"":                    "j-2 0 [1 a] succeeded 2000, j-3 1 [1 b] failed 2000, j-4 2 [2 a] running 1000, j-5 3 [2 b] queued 0, ",
+			"result=failed":       "j-3 1 [1 b] failed 2000, ",
+			"result=cancelled":    "",
+			"tasks=3,0-1&limit=2": "j-2 0 [1 a] succeeded 2000, j-3 1 [1 b] failed 2000, j-5",
+			"limit=1&cursor=j-3":  "j-3 1 [1 b] failed 2000, j-4",
 		} {
 			page, got := n.members("a-2", query), ""
 			for _, m := range page.Members {
@@ -129,8 +130,17 @@ func TestMembersAreListedByResultAndInPages(t *testing.T) {
 		if got := fmt.Sprint(n.pages("limit=3&array=a-2", func(int) {})); got != "[[j-5 j-4 j-3] [j-2]]" {
 			t.Errorf("jobs %s", got)
 		}
-		for _, path := range []string{"/v1/arrays/a-2/members?result=lost", "/v1/arrays/a-2/members?cursor=x", "/v1/arrays/a-2/members?limit=0", "/v1/jobs?array=j-2"} {
+		for _, path := range []string{"/v1/arrays/a-2/members?result=lost", "/v1/arrays/a-2/members?cursor=x", "/v1/arrays/a-2/members?tasks=3-1", "/v1/arrays/a-2/members?limit=0", "/v1/jobs?array=j-2"} {
 			n.ask("GET", path, "", 400)
+		}
+	})
+}
+
+func TestMembersFromSbatchAreSelectedByTaskID(t *testing.T) {
+	withArrays(t, func(t *testing.T, _ *cluster, n *node) {
+		n.submitArray(`{"each":[{"name":"array_task","values":["2","10","17"]}],"job":` + submitTrue + `}`)
+		if got := n.members("a-1", "tasks=1,17").Members; len(got) != 1 || got[0].JobID != "j-3" {
+			t.Errorf("got %+v, want only j-3", got)
 		}
 	})
 }

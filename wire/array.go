@@ -1,6 +1,9 @@
 package wire
 
-import "time"
+import (
+	"strconv"
+	"time"
+)
 
 // Axis is one parameter of a job array, with the values that it takes.
 type Axis struct {
@@ -114,6 +117,23 @@ func (a *Array) Count(state ArrayState) int {
 		return a.Cancelled
 	}
 	return 0
+}
+
+// TaskAxis is the only parameter of an array from sbatch. Its values are Slurm's task IDs.
+const TaskAxis = "array_task"
+
+// MaxTaskSpans limits the numbers and ranges in the parameter tasks of GET /v1/arrays/{id}/members.
+const MaxTaskSpans = 500
+
+// TaskOf returns a member's task ID in the Slurm commands. In an array that is not from sbatch, that
+// is its index.
+func (a *Array) TaskOf(m *ArrayMember) uint64 {
+	if len(a.Axes) == 1 && a.Axes[0] == TaskAxis && len(m.Values) == 1 {
+		if task, err := strconv.ParseUint(m.Values[0], 10, 63); err == nil {
+			return task
+		}
+	}
+	return uint64(m.Index)
 }
 
 // ArrayMember summarizes one job of an array. GET /v1/jobs/{id} returns the full job.

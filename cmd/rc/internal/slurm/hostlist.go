@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"rcd/internal/typed"
 )
 
 const (
@@ -44,15 +46,15 @@ func expandHostPattern(pattern string, limit int) ([]string, error) {
 		if hasRanges {
 			endings = nil
 			for part := range strings.SplitSeq(ranges, ",") {
-				s, ok := parseSpan(part)
+				s, ok := typed.ParseSpan(part)
 				if !ok {
 					return nil, fmt.Errorf("%.40q is not a number or an ascending range; write it like gpu[1-3,7]", part)
 				}
 				first, _, _ := strings.Cut(part, "-") // its zeros give the width
-				if width = max(width, len(first), len(strconv.FormatUint(s.last, 10))); length+width > maxListedName {
+				if width = max(width, len(first), len(strconv.FormatUint(s.Last, 10))); length+width > maxListedName {
 					return nil, tooLong
 				}
-				for n := s.first; n <= s.last && len(endings) <= limit; n++ {
+				for n := s.First; n <= s.Last && len(endings) <= limit; n++ {
 					endings = append(endings, fmt.Sprintf("%s%0*d", text, len(first), n))
 				}
 			}
@@ -70,21 +72,6 @@ func expandHostPattern(pattern string, limit int) ([]string, error) {
 		length += width
 	}
 	return names, nil
-}
-
-// numberSpan is a range of numbers that includes both ends.
-type numberSpan struct{ first, last uint64 }
-
-// parseSpan reads "7" or "1-3".
-func parseSpan(text string) (s numberSpan, ok bool) {
-	first, last, isRange := strings.Cut(text, "-")
-	if !isRange {
-		last = first
-	}
-	var errFirst, errLast error
-	s.first, errFirst = strconv.ParseUint(first, 10, 63)
-	s.last, errLast = strconv.ParseUint(last, 10, 63)
-	return s, errFirst == nil && errLast == nil && s.first <= s.last
 }
 
 // splitOutsideBrackets splits a list at the commas and spaces that are not in brackets. It leaves out empty elements.

@@ -10,7 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/slurm/runner"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -22,7 +22,7 @@ var errUnknownJob = errors.New("Invalid job id specified") //nolint:staticcheck 
 type jobRef struct {
 	text   string
 	number uint64
-	tasks  []numberSpan // nil: all
+	tasks  typed.Spans // nil: all
 }
 
 // parseJobRef reads one job ID.
@@ -34,10 +34,9 @@ func parseJobRef(text string) (jobRef, error) {
 		if inside, ok := strings.CutPrefix(tasks, "["); ok && strings.HasSuffix(inside, "]") {
 			tasks, _, _ = strings.Cut(strings.TrimSuffix(inside, "]"), "%") // squeue prints the limit there
 		}
-		for part := range strings.SplitSeq(tasks, ",") {
-			s, ok := parseSpan(part)
-			ref.tasks, valid = append(ref.tasks, s), valid && ok
-		}
+		var ok bool
+		ref.tasks, ok = typed.ParseSpans(tasks)
+		valid = valid && ok
 	}
 	switch {
 	case valid:
@@ -66,9 +65,44 @@ func parseJobRefs(lists ...string) (refs []jobRef, err error) {
 	return refs, nil
 }
 
-// hasTask reports whether the ID includes the member of its array with a task ID.
-func (r jobRef) hasTask(task uint64) bool {
-	return r.tasks == nil || slices.ContainsFunc(r.tasks, func(s numberSpan) bool { return s.first <= task && task <= s.last })
+// joinMembers replaces the IDs that name members of the same array by one, so that they need one request.
+func joinMembers(refs []jobRef) (joined []jobRef) {
+	places := map[uint64]int{}
+	for _, ref := range refs {
+		place, seen := places[ref.number]
+		switch {
+		case ref.tasks == nil:
+			joined = append(joined, ref)
+		case seen:
+			joined[place].tasks = append(joined[place].tasks, ref.tasks...)
+		default:
+			places[ref.number], ref.tasks = len(joined), slices.Clone(ref.tasks)
+			joined = append(joined, ref)
+		}
+	}
+	return joined
+}
+
+// members returns the array with the number of the ID, and those of its members that the ID names. There is at
+// least one.
+func (r jobRef) members(ctx context.Context, api *client.Client) (*wire.ArrayMembers, error) {
+	var o client.MembersOptions
+	if len(r.tasks) <= wire.MaxTaskSpans {
+		o.Tasks = r.tasks.String()
+	}
+	list, err := api.ArrayMembers(ctx, model.ArrayID(r.number), o)
+	if failure.HasCode(err, wire.CodeNotFound) {
+		return nil, r.unknown()
+	} else if err != nil {
+		return nil, err
+	}
+	if r.tasks != nil { // the request may have had no filter, and an older controller ignores it
+		list.Members = slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !r.tasks.Has(list.Array.TaskOf(&m)) })
+	}
+	if len(list.Members) == 0 {
+		return nil, r.unknown()
+	}
+	return list, nil
 }
 
 // unknown returns the error for an ID that names no job.
@@ -90,19 +124,12 @@ func (r jobRef) resolve(ctx context.Context, api *client.Client) (ids []string, 
 		}
 		return []string{view.Job.ID}, nil
 	}
-	list, err := api.ArrayMembers(ctx, model.ArrayID(r.number), client.MembersOptions{})
-	if failure.HasCode(err, wire.CodeNotFound) {
-		return nil, r.unknown()
-	} else if err != nil {
+	list, err := r.members(ctx, api)
+	if err != nil {
 		return nil, err
 	}
 	for i := range list.Members {
-		if m := &list.Members[i]; r.hasTask(memberTask(&list.Array, m)) {
-			ids = append(ids, m.JobID)
-		}
-	}
-	if ids == nil {
-		return nil, r.unknown()
+		ids = append(ids, list.Members[i].JobID)
 	}
 	return ids, nil
 }
@@ -115,14 +142,4 @@ func (r jobRef) view(ctx context.Context, api *client.Client) (*wire.JobView, er
 		return nil, r.unknown()
 	}
 	return view, err
-}
-
-// memberTask returns the task ID of a member. In an array that is not from sbatch, that is its index.
-func memberTask(a *wire.Array, m *wire.ArrayMember) uint64 {
-	if len(a.Axes) == 1 && a.Axes[0] == runner.TaskAxis && len(m.Values) == 1 {
-		if task, err := strconv.ParseUint(m.Values[0], 10, 63); err == nil {
-			return task
-		}
-	}
-	return uint64(m.Index)
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/model"
 	"rcd/wire"
@@ -146,16 +145,11 @@ func jobRecords(ctx context.Context, api *client.Client, ref jobRef) ([]jobRecor
 
 // memberRecords is jobRecords for an array.
 func memberRecords(ctx context.Context, api *client.Client, ref jobRef) (records []jobRecord, err error) {
-	list, err := api.ArrayMembers(ctx, model.ArrayID(ref.number), client.MembersOptions{})
-	if failure.HasCode(err, wire.CodeNotFound) {
-		return nil, ref.unknown()
-	} else if err != nil {
+	list, err := ref.members(ctx, api)
+	if err != nil {
 		return nil, err
 	}
-	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !ref.hasTask(memberTask(&list.Array, &m)) })
-	if len(members) == 0 {
-		return nil, ref.unknown()
-	}
+	members := list.Members
 	// Members have the same options, and the queued ones wait for the same reason.
 	next := max(slices.IndexFunc(members, func(m wire.ArrayMember) bool { return m.Result == wire.ArrayQueued }), 0)
 	sample := ref
@@ -175,7 +169,7 @@ func memberRecords(ctx context.Context, api *client.Client, ref jobRef) (records
 		if r.state == statePending && waitsForLimit(view) {
 			r.reason = reasonLimit
 		}
-		r.array, r.task, r.atOnce, r.picked = ref.number, memberTask(&list.Array, m), list.Array.AtOnce, ref.tasks != nil
+		r.array, r.task, r.atOnce, r.picked = ref.number, list.Array.TaskOf(m), list.Array.AtOnce, ref.tasks != nil
 		records = append(records, r)
 	}
 	return records, nil

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/internal/jobtoken"
 	"rcd/internal/login"
+	"rcd/internal/typed"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -94,7 +95,7 @@ func (s jobSelection) records(ctx context.Context, cluster job.Cluster) ([]jobRe
 	var records []jobRecord
 	if s.refs != nil {
 		var found [][]jobRecord
-		found, err = recordsOfEach(ctx, cluster.Client, s.refs)
+		found, err = recordsOfEach(ctx, cluster.Client, joinMembers(s.refs))
 		records = slices.Concat(found...)
 	} else {
 		q := wire.RowQuery{EndedWithin: s.endedWithin}
@@ -178,5 +179,5 @@ func (r jobRef) namesOnly(own *jobRecord) bool {
 	if r.tasks == nil {
 		return r.number == own.number
 	}
-	return r.number == own.array && slices.Equal(r.tasks, []numberSpan{{own.task, own.task}})
+	return r.number == own.array && slices.Equal(r.tasks, typed.Spans{{First: own.task, Last: own.task}})
 }

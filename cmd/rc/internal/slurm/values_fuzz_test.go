@@ -64,7 +64,7 @@ func FuzzRanges(f *testing.F) {
 		}
 		ref, err := parseJobRef("7_[" + span + "%2]")
 		for n := max(first-1, 0); n <= last+1; n++ {
-			if want := first <= n && n <= last; err != nil || ref.hasTask(uint64(n)) != want {
+			if want := first <= n && n <= last; err != nil || ref.tasks.Has(uint64(n)) != want {
 				t.Fatalf("7_[%s] includes task %d: want %t; error %v", span, n, want, err)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rcd/internal/textfmt"
+	"rcd/wire"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 	// attachedFormat begins it instead for Batch.Attached, so that an older rc refuses the job.
 	attachedFormat = "2:"
 	// TaskAxis is the only name of --each in an array of sbatch. Its values are the task IDs.
-	TaskAxis = "array_task"
+	TaskAxis = wire.TaskAxis
 )
 
 // Batch is what sbatch passes to the program that runs the script. Fields with bytes need not be UTF-8.
