@@ -40,6 +40,10 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		n.fetchedOrder.Store(open.Fetched)
 		return here, there.Close()
 	}
+	if open.Page {
+		go n.cluster.servePage(job.Host, there)
+		return here, nil
+	}
 	if open.Volumes != nil {
 		go serveVolumes(there, *open.Volumes)
 		return here, nil

@@ -51,6 +51,7 @@ type cluster struct {
 	proposals atomic.Int64
 	shelf     shelf
 	protocol  uint32 // of the agent, for register
+	pageHost  atomic.Pointer[pageHost]
 }
 
 // node is one controller with two in-memory listeners. The hooks change the responses of its

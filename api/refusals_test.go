@@ -41,6 +41,8 @@ func sample(r route) (method, path, body string, headers []string) {
 		id = "staff"
 	case path == "/v1/volumes:uses":
 		path += "?dir=" + annsVolume
+	case r.pattern == pageRoute:
+		body = pageBody("f", wire.ResultsQuery{Job: "j-2", View: true})
 	case path == "/v1/explain":
 		path += "?selector=rack"
 	case strings.HasPrefix(path, "/v1/bundles"):

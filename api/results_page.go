@@ -83,6 +83,9 @@ func (s *server) buildPage(ctx context.Context, c *call) (reply, error) {
 		return reply{}, err
 	}
 	by := submitterOf(c.who, in.Submitter)
+	if by != "" && model.CheckSubmitter(by) != nil { // each refusal may quote it
+		return reply{}, badRequest("the submitter is invalid; use the name under which you submit jobs")
+	}
 	answers, jobs := v.authorizePage(in.Jobs, c.who, by)
 	s.recordRead(ctx, v, c.who, in.Fetch, by, jobs)
 
@@ -131,9 +134,6 @@ func checkPageRequest(in *wire.ResultsPageRequest) (named int64, _ error) {
 	}
 	if len(in.Jobs) > wire.MaxPageJobs {
 		return 0, badRequest("the request has %d jobs; send at most %d at a time", len(in.Jobs), wire.MaxPageJobs)
-	}
-	if in.Submitter != "" && model.CheckSubmitter(in.Submitter) != nil {
-		return 0, badRequest("the submitter is invalid; use the name under which you submit jobs")
 	}
 	names, seen := 0, map[uint64]bool{}
 	for _, q := range in.Jobs {

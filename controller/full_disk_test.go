@@ -21,4 +21,7 @@ func TestDownloadsLeaveHalfOfTheReserveForDeletions(t *testing.T) {
 			t.Errorf("%s: the refusal is %q, want one: %v", name, message, c.refused)
 		}
 	}
+	if new(Controller).fullDiskRefusal(&command.ResultsRead{}, true) == "" {
+		t.Error("the audit entries of pages can use up the reserve")
+	}
 }
