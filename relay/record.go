@@ -185,7 +185,7 @@ type Text struct {
 	last byte // the last one written, 0: none
 }
 
-// Take writes a record. It ignores an End.
+// Take writes a record. It ignores an End and a Redrawn gap.
 func (t *Text) Take(_ context.Context, record Record) error {
 	switch r := record.(type) {
 	case Data:
@@ -194,7 +194,9 @@ func (t *Text) Take(_ context.Context, record Record) error {
 		}
 		return t.write(r.Bytes)
 	case Gap:
-		return t.Missing(fmt.Sprintf("%d bytes", r.To-r.From), r.Cause)
+		if !r.Redrawn() {
+			return t.Missing(fmt.Sprintf("%d bytes", r.To-r.From), r.Cause)
+		}
 	}
 	return nil
 }

@@ -168,7 +168,7 @@ func (c *Compactor) endState(out []byte) []byte {
 
 // replace makes the current state the shown one. One that neither prints nor erases leaves that visible.
 func (c *Compactor) replace() {
-	if len(c.shown) > 0 && (bytes.IndexByte(c.state, 'K') >= 0 || printed(string(c.state)) != "") {
+	if len(c.shown) > 0 && coversRow(c.state) {
 		c.shown = c.shown[:0]
 	}
 	c.shown, c.state = append(c.shown, c.state...), c.state[:0]
