@@ -36,6 +36,11 @@ func (s *server) arrayRoutes() []route {
 				{"result", "only members with this result: queued, running, succeeded, failed or cancelled", ""},
 				{"tasks", "only members with these indexes, such as 1-3,7; in an array from sbatch, with these task IDs", ""},
 				{"last_line", "add the last line of each member's output; the page can then end before the limit", false},
+				{"logs", "instead of last_line, add each member's logs if they are short; the page can then end before the limit", false},
+				{"tail", "with logs: only this many last lines of each member, at most 100000", uint64(0)},
+				{"since", "with logs: only the lines written since this time, as for a job's logs", ""},
+				{"timestamps", "with logs: add the time at which each part was written", false},
+				{"skip_redrawn", "with logs: omit replaced states of progress bars, as for a job's logs", false},
 				{"limit", "maximum number of members, 1 to 10000 (the default)", 0},
 				{"cursor", "next_cursor of the previous page: the ID of the job with which the page begins", ""},
 			}, waitParams...),
@@ -253,13 +258,18 @@ type membersQuery struct {
 	from      uint64          // the lowest job number
 	limit     int
 	lastLines bool
+	logs      bool
+	part      logsPart // of the logs
 }
 
 func parseMembers(r *http.Request) (membersQuery, error) {
 	q := queryOf(r)
 	want := membersQuery{
 		result: wire.ArrayState(q.Get("result")), lastLines: q.bool("last_line", false),
-		limit: int(q.int("limit", 1, model.MaxMembers, model.MaxMembers)),
+		limit: int(q.int("limit", 1, model.MaxMembers, model.MaxMembers)), logs: q.bool("logs", false),
+	}
+	if want.logs && want.lastLines {
+		return want, badRequest("logs cannot be combined with last_line; use only one of them")
 	}
 	if want.result != "" && !slices.Contains(wire.ArrayStates(), want.result) {
 		return want, badRequest("result %q is unknown; use queued, running, succeeded, failed or cancelled", want.result)
@@ -276,7 +286,9 @@ func parseMembers(r *http.Request) (membersQuery, error) {
 			return want, badRequest("invalid cursor; use next_cursor of the previous page, or omit it to start with the first member")
 		}
 	}
-	return want, q.err
+	var err error
+	want.part, err = parseLogsPart(q)
+	return want, err
 }
 
 // arrayMembers responds with one page of an array's members.
@@ -317,13 +329,21 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 		bytes += len(member.Message) + textBytes(member.Values)
 		rows, out.Members = append(rows, job), append(out.Members, member)
 	}
-	if want.lastLines {
+	if want.lastLines || want.logs {
 		if !s.readers.Acquire(who.Scope) {
 			return errOverloaded
 		}
 		defer s.readers.Release(who.Scope)
-		releaseSlot(r.Context(), bytes+len(rows)*rowBytes+lastLineReaders*hostRequestBytes)
-		if n := s.addLastLines(r, v, who, rows, out.Members); n < len(rows) {
+		kept := bytes + len(rows)*rowBytes + memberReaders*hostRequestBytes
+		var n int
+		if want.logs {
+			releaseSlot(r.Context(), kept+maxPageLogs)
+			n = s.addLogs(r, v, who, want.part, rows, out.Members)
+		} else {
+			releaseSlot(r.Context(), kept)
+			n = s.addLastLines(r, v, who, rows, out.Members)
+		}
+		if n < len(rows) {
 			out.Members, out.NextCursor = out.Members[:n], rows[n].ID()
 		}
 	}

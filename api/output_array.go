@@ -15,46 +15,60 @@ import (
 	"rcd/wire"
 )
 
-// Limits on reading the last log line of each job when the jobs of a job array are listed.
+// Limits on reading the logs of each job when the jobs of a job array are listed.
 const (
 	// lastLineBytes is how much of the end of a job's logs is searched for the last line.
 	lastLineBytes = 8 << 10
 	// resultLineBytes is how far back to search a job's logs for the last ordinary line when they
 	// end in a progress bar. Python's tqdm writes this much in about an hour.
 	resultLineBytes = 4 << 20
-	// lastLinesWithin is how long a request keeps starting new log reads; the remaining jobs go on
+	// membersWithin is how long a request keeps starting new log reads; the remaining jobs go on
 	// the next page. It is short because clients retry on another controller after 1 s. Reads that
 	// have already started may continue until searchTimeout.
-	lastLinesWithin = 400 * time.Millisecond
-	// lastLineReaders is the number of jobs whose logs are read concurrently.
-	lastLineReaders = 8
+	membersWithin = 400 * time.Millisecond
+	// memberReaders is the number of jobs whose logs are read concurrently.
+	memberReaders = 8
 )
 
-// addLastLines sets the last log line of each job in a job array listing: members[i] describes the
-// job rows[i]. It works in order until lastLinesWithin has elapsed, and returns the number of jobs
-// that it handled, which is at least 1 unless rows is empty.
-func (s *server) addLastLines(r *http.Request, v *view, who Identity, rows []*model.Job, members []wire.ArrayMember) (n int) {
+// readMembers calls read concurrently for each wanted index below count. It works in order until
+// membersWithin has elapsed or the page is full, and returns the number of members that it handled,
+// which is at least 1 unless count is 0.
+func readMembers(r *http.Request, count int, wanted func(i int) bool, full func() bool, read func(i int)) (n int) {
 	var reading sync.WaitGroup
 	defer reading.Wait()
-	begun, slots := time.Now(), make(chan struct{}, lastLineReaders)
-	for i, job := range rows {
-		switch {
-		case !mayHaveOutput(job):
-		case job.Stdio.Attached() || v.checkStream(who, job, "", false) != nil:
-			members[i].LastLineMissing = true
-		default:
-			slots <- struct{}{}
-			if i > 0 && (time.Since(begun) > lastLinesWithin || r.Context().Err() != nil) {
-				return i
-			}
-			reading.Go(func() {
-				defer func() { <-slots }()
-				line, ok := s.lastLine(r, who, job)
-				members[i].LastLine, members[i].LastLineMissing = line, !ok
-			})
+	begun, slots := time.Now(), make(chan struct{}, memberReaders)
+	for i := range count {
+		if !wanted(i) {
+			continue
 		}
+		slots <- struct{}{}
+		if i > 0 && (time.Since(begun) > membersWithin || full() || r.Context().Err() != nil) {
+			return i
+		}
+		reading.Go(func() {
+			defer func() { <-slots }()
+			read(i)
+		})
 	}
-	return len(rows)
+	return count
+}
+
+// hasLogsFor reports whether a job's logs are stored, and the caller may read them.
+func (v *view) hasLogsFor(who Identity, job *model.Job) bool {
+	return !job.Stdio.Attached() && v.checkStream(who, job, "", false) == nil
+}
+
+// addLastLines sets the last log line of each job in a job array listing: members[i] describes the
+// job rows[i]. It returns the number of jobs that it handled; see readMembers.
+func (s *server) addLastLines(r *http.Request, v *view, who Identity, rows []*model.Job, members []wire.ArrayMember) (n int) {
+	wanted := func(i int) bool { return mayHaveOutput(rows[i]) }
+	return readMembers(r, len(rows), wanted, func() bool { return false }, func(i int) {
+		found := false
+		if v.hasLogsFor(who, rows[i]) {
+			members[i].LastLine, found = s.lastLine(r, who, rows[i])
+		}
+		members[i].LastLineMissing = !found
+	})
 }
 
 // mayHaveOutput reports whether a job has started and its logs are not known to be empty.

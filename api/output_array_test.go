@@ -35,15 +35,15 @@ func TestMembersHaveTheLastLinesOfTheirOutput(t *testing.T) {
 
 func TestASilentHostShortensAPageOfLastLines(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
-		n.submitArray(rangeOf(submitTrue, 3*lastLineReaders))
-		for number := range uint64(3 * lastLineReaders) {
+		n.submitArray(rangeOf(submitTrue, 3*memberReaders))
+		for number := range uint64(3 * memberReaders) {
 			c.runMember(number+1, "done\n", 0)
 			c.spool(number + 1).goAway()
 		}
 		for _, via := range []string{"c1", "c2"} {
 			begun := time.Now()
 			page := c.nodes[via].members("a-1", "last_line=true")
-			if time.Since(begun) > 2*searchTimeout || len(page.Members) != lastLineReaders || page.NextCursor != model.JobID(lastLineReaders+1) || !page.Members[0].LastLineMissing {
+			if time.Since(begun) > 2*searchTimeout || len(page.Members) != memberReaders || page.NextCursor != model.JobID(memberReaders+1) || !page.Members[0].LastLineMissing {
 				t.Errorf("through %s after %v: %+v", via, time.Since(begun), page)
 			}
 		}

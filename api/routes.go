@@ -80,6 +80,7 @@ var (
 		{"since", "instead of an offset, start at the first line written (even partly) since this time: a duration such as 10m, a time such as 2026-03-01T12:00:00Z, or a date in UTC", ""},
 		{"until", "without follow: the offset after the last byte, or 0 for all output that exists", uint64(0)},
 		{"follow", "continue until the end of the job (the default)", true},
+		{"skip_redrawn", "without follow: omit runs of 1 KiB or more of progress bar states that later ones replace; in frames, each is a gap with the cause " + wire.GapRedrawn, false},
 	}, staleParams...)
 )
 

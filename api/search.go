@@ -89,6 +89,21 @@ func (t *search) findEnd() error {
 	return nil
 }
 
+// find returns the offset at which a part begins, and where it ends, or 0 for the end of the output.
+func (t *search) find(part logsPart) (from, until int64, err error) {
+	if !part.since.IsZero() {
+		from, err = t.since(part.since.UnixMilli())
+	}
+	if err != nil || part.tail < 0 {
+		return from, 0, err
+	}
+	start, end, err := t.lastLines(int(part.tail))
+	if !t.want.job.State.Terminal() {
+		until = end // the job may write many lines until they are sent
+	}
+	return max(from, start), until, err
+}
+
 // lastLines returns the range of offsets of the last lines of the existing output. A last line
 // without a line break counts. It reads backwards from the end, in parts of increasing size. If the
 // limit is reached first, there are fewer lines. If the host does not respond, it returns the last
@@ -231,20 +246,9 @@ func (t *search) read(from, to int64, visit func(relay.Data) bool) (next int64, 
 	defer idle.Stop()
 	next = from
 	connected, enough := false, false
-	request, want := t.request.WithContext(ctx), t.want
+	want := t.want
 	want.follow = false
-	dial := func(ctx context.Context, offset int64) (relay.Conn, error) {
-		want.offset = offset
-		serve, done, err := t.server.open(ctx, request, t.who, want)
-		if refused, ok := errors.AsType[*refusal](err); ok && refused.status != http.StatusServiceUnavailable {
-			return nil, relay.Permanent(err)
-		}
-		if err != nil {
-			return nil, err
-		}
-		connected = true
-		return piped(serve, done), nil
-	}
+	dial := t.server.dialOutput(t.request.WithContext(ctx), t.who, want, func() { connected = true })
 	_, _, err = relay.Follow(ctx, dial, from, relay.SinkFunc(func(_ context.Context, record relay.Record) error {
 		idle.Stop() // the wait for a slot is not the host's fault
 		if err := t.turn.Wait(ctx); err != nil {
@@ -273,4 +277,21 @@ func (t *search) read(from, to int64, visit func(relay.Data) bool) (next int64, 
 		err = t.server.noLeader(t.request.Context())
 	}
 	return next, err
+}
+
+// dialOutput returns a function that opens an output for a reader on this controller, and calls
+// connected each time that it succeeds.
+func (s *server) dialOutput(r *http.Request, who Identity, want output, connected func()) relay.DialFunc {
+	return func(ctx context.Context, offset int64) (relay.Conn, error) {
+		want.offset = offset
+		serve, done, err := s.open(ctx, r, who, want)
+		if refused, ok := errors.AsType[*refusal](err); ok && refused.status != http.StatusServiceUnavailable {
+			return nil, relay.Permanent(err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		connected()
+		return piped(serve, done), nil
+	}
 }

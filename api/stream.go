@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rcd/api/internal/peer"
+	"rcd/internal/turns"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/relay"
@@ -34,6 +35,7 @@ type output struct {
 	follow bool
 	until  int64 // without follow: where to end; 0: at the end of the existing output
 	times  bool  // print the time of each line
+	skip   bool  // without follow: omit states of progress bars; see relay.SkipRedrawn
 	index  uint64
 	attach *wire.StreamOpen // for an attached stream; nil for stored output
 	// submitter is the submitter that an attached writer claims to be.
@@ -43,14 +45,34 @@ type output struct {
 	query  url.Values
 }
 
+// logsPart selects a part of a job's logs, and its form.
+type logsPart struct {
+	tail        int64     // the number of last lines, or -1 for all
+	since       time.Time // zero: from the beginning
+	follow      bool
+	times, skip bool // as in output
+}
+
+// parseLogsPart reads all parameters of a logsPart except follow. It returns q.err, if there is one.
+func parseLogsPart(q *query) (part logsPart, err error) {
+	part = logsPart{tail: q.int("tail", 0, maxTailLines, -1), times: q.bool("timestamps", false), skip: q.bool("skip_redrawn", false)}
+	part.since, err = parseSince(q.Get("since"), time.Now())
+	return part, cmp.Or(q.err, err)
+}
+
+// needsSearch reports whether the offset at which the part begins must be searched.
+func (p logsPart) needsSearch() bool { return p.tail >= 0 || !p.since.IsZero() }
+
 func (s *server) parseOutput(r *http.Request, who Identity) (output, error) {
 	q := queryOf(r)
-	offset, follow := q.int("offset", 0, math.MaxInt64, 0), q.bool("follow", true)
-	until, tail := q.int("until", 0, math.MaxInt64, 0), q.int("tail", 0, maxTailLines, -1)
-	times := q.bool("timestamps", false)
-	since, err := parseSince(q.Get("since"), time.Now())
-	if err = cmp.Or(q.err, err); err != nil {
+	offset, until := q.int("offset", 0, math.MaxInt64, 0), q.int("until", 0, math.MaxInt64, 0)
+	follow := q.bool("follow", true)
+	part, err := parseLogsPart(q)
+	if err != nil {
 		return output{}, err
+	}
+	if part.follow = follow; follow && part.skip {
+		return output{}, badRequest("skip_redrawn applies only to existing output; add follow=false")
 	}
 	v, job, err := s.viewJob(r)
 	if err != nil {
@@ -66,35 +88,33 @@ func (s *server) parseOutput(r *http.Request, who Identity) (output, error) {
 	if job.State.Terminal() && job.OutputKnown && uint64(offset) > job.OutputLength {
 		return output{}, badRequest("offset %d is after the end of the output of %s (%d bytes)", offset, job.ID(), job.OutputLength)
 	}
-	want := output{job: job, offset: offset, follow: follow, until: until, times: times, index: v.Index()}
-	if tail < 0 && since.IsZero() {
-		return want, nil
-	}
-	if q.Has("offset") {
-		return output{}, badRequest("offset cannot be combined with tail or since; use only one of them")
-	}
-	if err := admit(r.Context(), 0); err != nil {
-		return output{}, err
-	}
-	search, err := s.newSearch(r, who, want)
-	if err != nil {
-		return output{}, err
-	}
-	search.turn = turnOf(r.Context())
-	if !since.IsZero() {
-		if want.offset, err = search.since(since.UnixMilli()); err != nil {
+	if part.needsSearch() {
+		if q.Has("offset") {
+			return output{}, badRequest("offset cannot be combined with tail or since; use only one of them")
+		}
+		if err := admit(r.Context(), 0); err != nil {
 			return output{}, err
 		}
 	}
-	if tail >= 0 {
-		start, end, err := search.lastLines(int(tail))
+	want, err := s.locate(r, who, job, part, turnOf(r.Context()))
+	want.offset, want.until, want.index = cmp.Or(want.offset, offset), cmp.Or(want.until, until), v.Index()
+	return want, err
+}
+
+// locate returns the request for a part of a job's logs. turn is as in search.
+func (s *server) locate(r *http.Request, who Identity, job *model.Job, part logsPart, turn *turns.Request) (output, error) {
+	want := output{job: job, follow: part.follow, times: part.times}
+	if part.needsSearch() {
+		search, err := s.newSearch(r, who, want)
 		if err != nil {
 			return output{}, err
 		}
-		if want.offset = max(want.offset, start); !job.State.Terminal() {
-			want.until = end // the job may write many lines until they are sent
+		search.turn = turn
+		if want.offset, want.until, err = search.find(part); err != nil {
+			return output{}, err
 		}
 	}
+	want.skip = part.skip // only now, because the search needs every byte
 	return want, nil
 }
 
@@ -163,7 +183,7 @@ func (s *server) peerError(w http.ResponseWriter, err error) error {
 // with life. ctx limits only the opening.
 func (s *server) openRemote(ctx, life context.Context, leader Leader, who Identity, want output) (io.ReadWriteCloser, error) {
 	route, query := "/stream?", url.Values{"offset": {strconv.FormatInt(want.offset, 10)}, "follow": {strconv.FormatBool(want.follow)},
-		"until": {strconv.FormatInt(want.until, 10)}}
+		"until": {strconv.FormatInt(want.until, 10)}, "skip_redrawn": {strconv.FormatBool(want.skip)}}
 	if want.attach != nil {
 		route = "/attach?"
 		want.addAttach(query)
@@ -315,7 +335,11 @@ func (s *server) source(ctx context.Context, want output) (relay.Source, error) 
 	if err != nil || want.follow {
 		return source, err
 	}
-	return &boundedSource{Source: source, next: want.offset, until: want.until, job: want.job}, nil
+	source = &boundedSource{Source: source, next: want.offset, until: want.until, job: want.job}
+	if want.skip {
+		source = relay.SkipRedrawn(source, s.backend.Copied(want.job))
+	}
+	return source, nil
 }
 
 func (s *server) outputHeaders(w http.ResponseWriter, want output) {

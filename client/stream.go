@@ -58,6 +58,10 @@ type StreamOptions struct {
 	// Gap, if not nil, is called for each gap, in order with the writes. An error ends the stream
 	// like an error of a writer.
 	Gap func(Gap) error
+	// SkipRedrawn is as in LogsOptions. Skipped, if not nil, is called with the length of each range
+	// that it omits, in order with the writes.
+	SkipRedrawn bool
+	Skipped     func(bytes int64)
 }
 
 // StreamEnd is the end of a stream.
@@ -78,8 +82,16 @@ type StreamEnd struct {
 // an *OutageError, an *OutputError or the error of the context. An error does not mean that the job
 // has failed.
 func (c *Client) Stream(ctx context.Context, id string, o StreamOptions) (next int64, end StreamEnd, err error) {
-	s := &stream{reconnector: reconnector{client: c}, id: id, stored: o.Stored, begin: partOf(o.Tail, ""), write: o.write}
-	return s.follow(ctx, o.From)
+	s := &stream{
+		reconnector: reconnector{client: c}, id: id, stored: o.Stored || o.SkipRedrawn, skip: o.SkipRedrawn,
+		begin: partOf(o.Tail, ""), write: o.write,
+	}
+	next, end, err = s.follow(ctx, o.From)
+	if err != nil || o.Stored || !o.SkipRedrawn || end.Complete {
+		return next, end, err
+	}
+	o.From, o.Tail, o.SkipRedrawn = next, nil, false
+	return c.Stream(ctx, id, o)
 }
 
 // write passes a record to the writers of the caller.
@@ -96,7 +108,10 @@ func (o StreamOptions) write(_ context.Context, record relay.Record) error {
 		_, err := w.Write(r.Bytes)
 		return err
 	case relay.Gap:
-		if o.Gap != nil {
+		if r.Redrawn() && o.Skipped != nil {
+			o.Skipped(r.To - r.From)
+		}
+		if !r.Redrawn() && o.Gap != nil {
 			return o.Gap(Gap{From: r.From, To: r.To, Cause: r.Cause})
 		}
 	}
@@ -137,48 +152,78 @@ type LogsOptions struct {
 	// Compact writes only the last state of each line that was redrawn, such as a progress bar. With Follow,
 	// this applies to the output that exists now, and later output is written as it arrives.
 	Compact bool
+	// SkipRedrawn lets the controller omit long runs of states of a progress bar that later states
+	// replace, in the output that exists now. Compact implies it, and Until prevents it.
+	SkipRedrawn bool
 }
+
+// skipsRedrawn reports whether to request skip_redrawn. With Until, the state that replaces another
+// one may be after the end.
+func (o LogsOptions) skipsRedrawn() bool { return (o.SkipRedrawn || o.Compact) && o.Until.IsZero() }
 
 // LogsWith is Logs for a part of the output, or with times.
 func (c *Client) LogsWith(ctx context.Context, id string, out io.Writer, o LogsOptions) error {
-	compactor := &textfmt.Compactor{W: out}
-	if o.Compact {
-		out = compactor
+	text := newLogText(out, o)
+	s := &stream{
+		reconnector: reconnector{client: c}, id: id, stored: !o.Follow || o.Compact || o.skipsRedrawn(), skip: o.skipsRedrawn(),
+		begin: partOf(o.Tail, o.Since), write: text.write,
 	}
-	text := &relay.Text{W: out, Zone: o.Zone}
-	errText := text
-	if o.SeparateStreams {
-		errText = &relay.Text{Zone: o.Zone}
-		text.W, errText.W = textfmt.SeparateStreams(out, out)
-	}
-	missing := false
-	write := func(ctx context.Context, record relay.Record) error {
-		switch r := record.(type) {
-		case relay.Gap:
-			missing = true
-		case relay.Data:
-			if r.Stream == wire.StreamStderr {
-				return errText.Take(ctx, record)
-			}
-		}
-		return text.Take(ctx, record)
-	}
-	if !o.Until.IsZero() {
-		write = writeUntil(o.Until, write)
-	}
-	s := &stream{reconnector: reconnector{client: c}, id: id, stored: !o.Follow || o.Compact, begin: partOf(o.Tail, o.Since), write: write}
 	next, end, err := s.follow(ctx, 0)
+	if err == nil && o.Follow && s.stored && !end.Complete {
+		if err := text.compactor.Finish(); err != nil {
+			return &OutputError{Err: err}
+		}
+		s = &stream{reconnector: reconnector{client: c}, id: id, write: text.write}
+		_, end, err = s.follow(ctx, next)
+	}
+	return text.finish(end, err)
+}
+
+// logText writes the records of a job's output as text, in the form that LogsOptions selects.
+type logText struct {
+	write          relay.SinkFunc
+	compactor      *textfmt.Compactor
+	stdout, stderr *relay.Text
+	missing        bool
+}
+
+func newLogText(out io.Writer, o LogsOptions) *logText {
+	t := &logText{compactor: &textfmt.Compactor{W: out}}
+	if o.Compact {
+		out = t.compactor
+	}
+	t.stdout = &relay.Text{W: out, Zone: o.Zone}
+	t.stderr = t.stdout
+	if o.SeparateStreams {
+		t.stderr = &relay.Text{Zone: o.Zone}
+		t.stdout.W, t.stderr.W = textfmt.SeparateStreams(out, out)
+	}
+	t.write = t.take
+	if !o.Until.IsZero() {
+		t.write = writeUntil(o.Until, t.take)
+	}
+	return t
+}
+
+func (t *logText) take(ctx context.Context, record relay.Record) error {
+	switch r := record.(type) {
+	case relay.Gap:
+		t.missing = t.missing || !r.Redrawn()
+	case relay.Data:
+		if r.Stream == wire.StreamStderr {
+			return t.stderr.Take(ctx, record)
+		}
+	}
+	return t.stdout.Take(ctx, record)
+}
+
+// finish writes the rest after the reading has ended with end or err, and returns the result of LogsWith.
+func (t *logText) finish(end StreamEnd, err error) error {
 	if errors.Is(err, errUntilReached) {
 		end, err = StreamEnd{Complete: true}, nil
 	}
-	if failed := compactor.Finish(); failed != nil && err == nil {
+	if failed := t.compactor.Finish(); failed != nil && err == nil {
 		err = &OutputError{Err: failed}
-	}
-	if err == nil && o.Follow && o.Compact && !end.Complete {
-		s = &stream{reconnector: reconnector{client: c}, id: id, write: write}
-		if _, end, err = s.follow(ctx, next); errors.Is(err, errUntilReached) {
-			end, err = StreamEnd{Complete: true}, nil
-		}
 	}
 	if errors.Is(err, errTimesUnknown) {
 		return errTimesUnknown // not an error of the writer
@@ -187,12 +232,12 @@ func (c *Client) LogsWith(ctx context.Context, id string, out io.Writer, o LogsO
 		return err
 	}
 	if state, known := model.ParseJobState(end.State); known && state.Terminal() && !end.Complete || end.Unread {
-		missing = true
-		if err := text.Missing("bytes", end.Reason); err != nil {
+		t.missing = true
+		if err := t.stdout.Missing("bytes", end.Reason); err != nil {
 			return &OutputError{Err: err}
 		}
 	}
-	if missing {
+	if t.missing {
 		return ErrOutputMissing
 	}
 	return nil
@@ -226,6 +271,7 @@ type stream struct {
 	reconnector
 	id     string
 	stored bool       // read only the output that exists now
+	skip   bool       // with stored: omit replaced states of progress bars
 	begin  url.Values // parameters that select the first byte; empty: begin at an offset
 	write  relay.SinkFunc
 	input  *input // of an attached stream; nil for stored output
@@ -343,6 +389,9 @@ func (s *stream) path(offset int64) string {
 	}
 	if s.stored {
 		q.Set("follow", "false")
+	}
+	if s.skip {
+		q.Set("skip_redrawn", "true")
 	}
 	if s.client.stale != nil {
 		q.Set("stale", "true")

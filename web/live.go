@@ -227,7 +227,7 @@ func (s *screen) options(lines int) client.StreamOptions { return optionsFor(s, 
 // optionsFor is like screen.options, but accepts any writer that forwards the output to a screen.
 func optionsFor(screen io.Writer, lines int) client.StreamOptions {
 	stdout, stderr := textfmt.SeparateStreams(screen, screen)
-	return client.StreamOptions{Stdout: stdout, Stderr: stderr, Tail: &lines, Gap: func(g client.Gap) error {
+	return client.StreamOptions{Stdout: stdout, Stderr: stderr, Tail: &lines, SkipRedrawn: true, Gap: func(g client.Gap) error {
 		_, err := stdout.Write([]byte(g.Line()))
 		return err
 	}}

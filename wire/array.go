@@ -167,6 +167,30 @@ type ArrayMember struct {
 	// LastLineMissing is set if the logs are private or no longer stored, or if the controller
 	// could not read them in time.
 	LastLineMissing bool `json:"last_line_missing,omitempty"`
+
+	// Logs are the member's logs, if requested. They are omitted for a queued member, and if they
+	// are private, too long, or could not be read in time. GET /v1/jobs/{id}/logs then returns
+	// them, or the reason.
+	Logs *MemberLogs `json:"logs,omitempty"`
+}
+
+// MemberLogs is the requested part of the logs that a member of an array has now.
+type MemberLogs struct {
+	Parts []LogPart `json:"parts,omitempty"`
+	// State, Complete and Reason are as in StreamEnd.
+	State    string `json:"state,omitempty"`
+	Complete bool   `json:"complete,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+}
+
+// LogPart is a range of a job's logs: either Data, or a number of Missing bytes and the Cause.
+type LogPart struct {
+	Offset  int64  `json:"offset"`
+	Data    []byte `json:"data,omitempty"`
+	Stderr  bool   `json:"stderr,omitempty"`
+	TimeMS  int64  `json:"time_ms,omitempty"` // when Data was written, in Unix ms, if requested and known
+	Missing int64  `json:"missing,omitempty"`
+	Cause   string `json:"cause,omitempty"`
 }
 
 // MaxLastLine limits ArrayMember.LastLine, in bytes.
@@ -178,7 +202,7 @@ type ArrayMembers struct {
 	// Members are sorted by ID. Members that have been removed from the job history are omitted.
 	Members []ArrayMember `json:"members"`
 	// NextCursor is the value of ?cursor= for the next page, and is omitted on the last page. If
-	// LastLine was requested, a page can have fewer members than the limit.
+	// LastLine or Logs was requested, a page can have fewer members than the limit.
 	NextCursor string `json:"next_cursor,omitempty"`
 }
 

@@ -97,7 +97,7 @@ func (c Finder) read(ctx context.Context, j *wire.Job) *report {
 		}
 	}
 	var end tail
-	err := c.Client.LogsWith(ctx, r.facts.Job.ID, &end, client.LogsOptions{Tail: new(tailLines), SeparateStreams: true})
+	err := c.Client.LogsWith(ctx, r.facts.Job.ID, &end, client.LogsOptions{Tail: new(tailLines), SeparateStreams: true, SkipRedrawn: true})
 	if err == nil || errors.Is(err, client.ErrOutputMissing) { // after other errors, what has arrived may not be the end
 		r.facts.Log = string(end)
 	}

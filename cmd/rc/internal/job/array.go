@@ -115,6 +115,10 @@ func (c Cluster) FindArray(ctx context.Context, word string) (*wire.Array, error
 // maxLabel limits the values in front of each line of a member, in characters.
 const maxLabel = 40
 
+// logsPageSize is the number of members that are listed, and whose logs are requested, at a time.
+// Following uses smaller pages, because it lists them again whenever a member starts.
+const logsPageSize = 1000
+
 // arrayLogs prints the output of the members of an array, with the member in front of each line.
 type arrayLogs struct {
 	Cluster
@@ -137,14 +141,15 @@ type arrayLogs struct {
 func (c Cluster) LogsOfArray(ctx context.Context, id string, out io.Writer, o client.LogsOptions) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	o.SkipRedrawn = o.SkipRedrawn || !o.Follow // rankWriter would drop these states
 	l := &arrayLogs{Cluster: c, out: out, options: o, cancel: cancel, seen: map[string]bool{}}
-	err := l.printNew(ctx, id)
+	err := l.printNew(ctx, id, logsPageSize)
 	if err == nil && o.Follow {
-		l.options.Tail = nil // all output of the other members is new
+		l.options.Tail, l.options.SkipRedrawn = nil, false // all output of the other members is new
 		var ended *wire.Array
 		ended, err = c.Client.WaitArray(ctx, id, func(a *wire.Array) {
 			if a.Size-a.Queued != len(l.seen) {
-				if err := l.printNew(ctx, id); err != nil && (a.Ended() || !errors.Is(err, client.ErrUnreachable)) {
+				if err := l.printNew(ctx, id, pageSize); err != nil && (a.Ended() || !errors.Is(err, client.ErrUnreachable)) {
 					cancel(err)
 				}
 			}
@@ -166,13 +171,14 @@ func (c Cluster) LogsOfArray(ctx context.Context, id string, out io.Writer, o cl
 }
 
 // printNew prints or follows the members that have started since the last call.
-func (l *arrayLogs) printNew(ctx context.Context, id string) error {
+func (l *arrayLogs) printNew(ctx context.Context, id string, perPage int) error {
 	queued := false
 	for cursor := l.next; ; {
-		page, err := l.Client.ArrayMembers(ctx, id, client.MembersOptions{Cursor: cursor, Limit: pageSize})
+		page, err := l.Client.ArrayMembers(ctx, id, client.MembersOptions{Cursor: cursor, Limit: perPage})
 		if err != nil {
 			return err
 		}
+		var stored, followed []wire.ArrayMember
 		for _, m := range page.Members {
 			if !queued {
 				l.next = m.JobID
@@ -186,15 +192,18 @@ func (l *arrayLogs) printNew(ctx context.Context, id string) error {
 			}
 			l.seen[m.JobID] = true
 			l.notes.update(l.emit, &wire.Job{ID: m.JobID, Work: m.Work})
-			label, o := m.JobID, l.options
-			if values := describe.MemberValues(&page.Array, &m); values != "" {
-				label += " " + textfmt.Chars(values, maxLabel)
+			if l.options.Follow && m.Result == wire.ArrayRunning {
+				followed = append(followed, m)
+			} else if describe.HasStarted(&m) {
+				stored = append(stored, m)
 			}
-			if o.Follow && m.Result == wire.ArrayRunning {
-				l.running.Go(func() { l.print(ctx, m.JobID, label, o) })
-			} else if describe.HasStarted(&m) && ctx.Err() == nil {
-				l.print(ctx, m.JobID, label, o)
-			}
+		}
+		l.printStored(ctx, &page.Array, stored)
+		for _, m := range followed {
+			label, o := labelOf(&page.Array, &m), l.options
+			l.running.Go(func() {
+				l.print(ctx, m.JobID, label, func(out io.Writer) error { return l.Client.LogsWith(ctx, m.JobID, out, o) })
+			})
 		}
 		// Members start in their order, so the rest of a long queue needs no requests.
 		onlyQueuedRemain := queued && len(l.seen) == page.Array.Size-page.Array.Queued
@@ -205,9 +214,31 @@ func (l *arrayLogs) printNew(ctx context.Context, id string) error {
 	}
 }
 
-func (l *arrayLogs) print(ctx context.Context, id, label string, o client.LogsOptions) {
+// printStored prints the logs of members, one after the other.
+func (l *arrayLogs) printStored(ctx context.Context, array *wire.Array, members []wire.ArrayMember) {
+	if len(members) == 0 {
+		return
+	}
+	logs := l.Client.ArrayLogs(array.ID, members[len(members)-1].JobID, l.options)
+	for _, m := range members {
+		if ctx.Err() == nil {
+			l.print(ctx, m.JobID, labelOf(array, &m), func(out io.Writer) error { return logs.Copy(ctx, m.JobID, out) })
+		}
+	}
+}
+
+// labelOf returns what is printed in front of each line of a member.
+func labelOf(array *wire.Array, m *wire.ArrayMember) string {
+	if values := describe.MemberValues(array, m); values != "" {
+		return m.JobID + " " + textfmt.Chars(values, maxLabel)
+	}
+	return m.JobID
+}
+
+// print prints what read writes, with label in front of each line.
+func (l *arrayLogs) print(ctx context.Context, id, label string, read func(io.Writer) error) {
 	out := &rankWriter{mu: &l.lines, out: l.out, label: label}
-	err := l.Client.LogsWith(ctx, id, out, o)
+	err := read(out)
 	err = cmp.Or(out.flush(), err)
 	if err == nil {
 		return

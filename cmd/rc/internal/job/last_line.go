@@ -40,7 +40,7 @@ func (c Cluster) LastOutput(ctx context.Context, view *wire.JobView) describe.La
 	ctx, cancel := context.WithTimeout(ctx, outputWait)
 	defer cancel()
 	var end outputEnd
-	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true}); err != nil {
+	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true, SkipRedrawn: true}); err != nil {
 		return describe.LastOutput{} // what has arrived may not be the end
 	}
 	line, _ := textfmt.LastLine(string(end))

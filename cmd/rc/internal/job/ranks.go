@@ -135,6 +135,7 @@ func (r *Tracker) streamRanks(out, errOut io.Writer, merge bool) error {
 func LogsOfRanks(ctx context.Context, c *client.Client, job *wire.Job, w io.Writer, o client.LogsOptions) error {
 	var lines sync.Mutex
 	var missing atomic.Bool
+	o.SkipRedrawn = o.SkipRedrawn || !o.Follow // rankWriter would drop these states
 	one := func(ctx context.Context, rank int, id string) error {
 		out := &rankWriter{mu: &lines, out: w, rank: rank}
 		err := c.LogsWith(ctx, id, out, o)

@@ -249,6 +249,7 @@ var errLimit = errors.New("enough output")
 // collected, and whether there is more.
 func (t *Tools) collect(ctx context.Context, id string, o client.StreamOptions, c *collector) (next int64, cut bool, err error) {
 	o.Stdout, o.Stderr, o.Gap, o.Stored = &streamWriter{collector: c}, &streamWriter{collector: c}, c.gap, true
+	o.SkipRedrawn, o.Skipped = true, c.skip
 	next, _, err = t.client.Stream(ctx, id, o)
 	if err == nil {
 		err = c.endLine()
@@ -352,6 +353,9 @@ func (c *collector) gap(g client.Gap) error {
 	c.at += g.To - g.From
 	return c.add(outputLine{at: from, next: c.at, text: g.Line()})
 }
+
+// skip counts bytes that were omitted from the current line.
+func (c *collector) skip(bytes int64) { c.at, c.begun = c.at+bytes, c.begun+bytes }
 
 // shorten removes lines from the end until their size is at most limit. One line remains.
 func (c *collector) shorten(limit int) {
