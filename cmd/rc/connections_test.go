@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/codec"
 	"rcd/internal/exe"
 	"rcd/model"
 	"rcd/wire"
@@ -82,9 +84,11 @@ func (c *countingController) serve(w http.ResponseWriter, r *http.Request) {
 		}
 		c.record("job")
 		reply(w, http.StatusOK, wire.JobView{Job: countedJob})
-	case "/v1/jobs/j-1/results":
-		c.record("results of " + r.URL.Query().Get("submitter"))
-		reply(w, http.StatusOK, model.Layer{})
+	case "/v1/results/read":
+		var page wire.ResultsPageRequest
+		_ = json.NewDecoder(r.Body).Decode(&page) // the log shows a failure
+		c.record("results of " + page.Submitter)
+		_ = codec.WriteMessage(w, wire.JobResults{Job: "j-1", Layer: &model.Layer{}}, wire.MaxJobResults)
 	default:
 		c.record(r.URL.Path)
 		http.NotFound(w, r)

@@ -124,6 +124,9 @@ func TestFetchKeepsTheEditsOfTheAfternoon(t *testing.T) {
 	}
 }
 
+// longListing is a command that writes more files than a page of results can list.
+var longListing = fmt.Sprintf("mkdir -p many; (cd many; seq -f %%0200g %d | xargs touch)", wire.MaxPageListing/200)
+
 func TestAFetchListsAndDownloadsInOneTransferJob(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
@@ -131,10 +134,14 @@ func TestAFetchListsAndDownloadsInOneTransferJob(t *testing.T) {
 	d.write(".rc.yaml", "defaults: {mirror: true}")
 	d.rc(0, "from job j-1", "run", "--", "sh", "-c", "echo 1 > plot")
 	d.rc(0, "", "run", "--", "true")
-	d.rc(0, "from job j-5", "run", "--", "sh", "-c", "echo 2 > plot")
-	for _, transfer := range []string{"j-2", "j-4", "j-6"} { // j-4 had nothing to download
+	c.wantTransfers(0)
+	d.rc(0, "from job j-3", "run", "--", "sh", "-c", "head -c 5M /dev/urandom > model")
+	d.rc(0, "from job j-5", "run", "--", "sh", "-c", longListing)
+	d.rc(0, "already here", "fetch", "j-5")
+	for _, transfer := range []string{"j-4", "j-6", "j-7"} { // j-7 had nothing to download
 		c.waitJob(transfer, "succeeded")
 	}
+	c.wantTransfers(3)
 }
 
 // startFetch starts rc fetch, and returns a function that waits for it to succeed.
@@ -159,14 +166,14 @@ func TestAFetchHoldsNoTransferWhileItWaitsForTheProject(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	d := c.desk(t)
 	d.write(".rc.yaml", "defaults: {mirror: true}")
-	d.rc(0, "", "run", "--detach", "--", "true")
-	c.waitJob("j-1", "succeeded")
+	d.rc(0, "", "run", "--detach", "--", "sh", "-c", longListing)
+	d.rc(0, "", "wait", "j-1", "--fetch")
 	lock, err := os.OpenFile(filepath.Join(d.dir, worktree.RecordLock), os.O_RDWR, 0)
 	if err != nil || !filelock.Try(lock) {
 		t.Fatalf("cannot lock the project: %v", err)
 	}
-	wait := d.startFetch("j-1")
-	c.waitJob("j-2", "succeeded")
+	wait := d.startFetch("j-1") // it has nothing to download
+	c.waitJob("j-3", "succeeded")
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -178,9 +185,11 @@ func TestAFetchHoldsNoTransferWhileItWaitsForAnotherHost(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	c.AddHost("far", 1)
-	d := c.desk(t)
-	d.rc(0, "", "run", "--sync", ".", "--detach", "--hosts", "2", "--", "sh", "-c", "echo 1 > rank$NODE_RANK")
-	d.rc(0, "", "wait", "j-1")
+	d, end := c.desk(t), c.SharedDir()+"/end"
+	d.rc(0, "", "run", "--sync", ".", "--detach", "--hosts", "2", "--", "sh", "-c", "echo 1 > rank$NODE_RANK; echo written; "+waitForFile(end))
+	for _, rank := range []string{"j-1", "j-2"} { // only a transfer can list a running job
+		c.waitPrinted("written", "logs", rank)
+	}
 	if err := c.Hosts[1].Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -199,6 +208,7 @@ func TestAFetchHoldsNoTransferWhileItWaitsForAnotherHost(t *testing.T) {
 	}
 	wait()
 	wantTree(t, d.dir, "rank0=1 rank1=1")
+	touch(t, end)
 }
 
 // A write through a memory map can leave a file's size and time unchanged. touch imitates that.

@@ -12,9 +12,10 @@ import (
 
 // part provides the concatenated file contents of one results bundle.
 type part struct {
-	fetch func(ctx context.Context, sum string) ([]byte, error)
-	data  []bundle.Ref
-	ends  []int64 // the end offset of each object
+	bundle string // its ID; empty for OpenServed
+	fetch  func(ctx context.Context, sum string) ([]byte, error)
+	data   []bundle.Ref
+	ends   []int64 // the end offset of each object
 	// last caches the most recently read object, because small files share objects. It can be nil.
 	last *request
 }
@@ -33,6 +34,33 @@ func newPart(data []bundle.Ref, fetch func(context.Context, string) ([]byte, err
 func (p *part) indexOf(offset int64) int {
 	i, _ := slices.BinarySearch(p.ends, offset+1)
 	return i
+}
+
+// Extent is the range [From, Until) of a data object.
+type Extent struct {
+	Bundle      string
+	Object      bundle.Ref
+	From, Until int64
+}
+
+// Extents returns where the contents of a regular file are, in order, for a caller that downloads the
+// objects itself. It returns nothing for any other name, and too little if the bundle is invalid.
+// Unlike a read, it is safe for concurrent use.
+func (r *Results) Extents(name string) (extents []Extent) {
+	e, err := r.find("open", name, false)
+	if err != nil || e.Type != bundle.File {
+		return nil
+	}
+	for done := int64(0); done < e.Size; {
+		at := r.placeOf(e.Part, e.Offset+done)
+		n := min(e.Size-done, at.object.Size-at.inObject)
+		if n == 0 {
+			break
+		}
+		extents = append(extents, Extent{at.part.bundle, at.object, at.inObject, at.inObject + n})
+		done += n
+	}
+	return extents
 }
 
 // file is an open file.

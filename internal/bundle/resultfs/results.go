@@ -70,7 +70,9 @@ func Open(ctx context.Context, sources []Source) (*Results, error) {
 		if source.MaxList > 0 && size > source.MaxList {
 			return nil, ErrLongList
 		}
-		r.parts = append(r.parts, newPart(manifest.Data, fetch))
+		data := newPart(manifest.Data, fetch)
+		data.bundle = source.Bundle
+		r.parts = append(r.parts, data)
 		lists = append(lists, unpack.Part{Manifest: manifest, Attempt: source.Attempt, Source: func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error) {
 			object, err := fetch(ctx, ref.Sum.String())
 			return io.NopCloser(bytes.NewReader(object)), err

@@ -24,6 +24,7 @@ type result struct {
 	state    fetchplan.State
 	at       string // current local path, or ""
 	contents string // see mirror.ContentsOf; set after the download
+	paged    bool   // a page has delivered it to the stage; see transfer.pullPages
 	original string // contents as the job wrote them; set only with transfer.fromRecord
 	isTable  bool   // this is an array's members.csv
 	moved    bool   // this fetch moved it to at

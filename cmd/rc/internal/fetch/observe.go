@@ -28,6 +28,9 @@ func (t *transfer) collect(ctx context.Context) {
 		case r.state != fetchplan.Missing:
 		case r.Target != "":
 			t.collectLink(r, t.stage.of("", fmt.Sprint("link-", i)))
+		case r.paged:
+			r.state, r.at = fetchplan.Staged, t.stage.ofPaged(r)
+			t.confirm(r)
 		default:
 			t.collectStaged(r, t.stage.of(r.JobID, r.Path))
 			t.confirm(r)

@@ -131,6 +131,12 @@ func makeRealDirectory(root *os.Root, name string, mode fs.FileMode) error {
 // of returns a result's staging path, relative to the destination.
 func (s *stage) of(jobID, name string) string { return path.Join(s.name, jobID, name) }
 
+// has reports whether a staging path exists. The stage contains no symlinks, so os.Lstat is safe.
+func (s *stage) has(staged string) bool {
+	_, err := os.Lstat(filepath.Join(s.root.Name(), staged))
+	return err == nil
+}
+
 // seed primes a download with the earlier local version, so that matching data need not be
 // transferred again. It ignores errors, which only slow down the download.
 func (s *stage) seed(r *result) {
@@ -153,8 +159,11 @@ func (s *stage) seed(r *result) {
 // download. The next download then verifies the data by checksum, instead of skipping the file
 // because its size and time match.
 func (s *stage) demote(r *result) {
+	if paged := s.ofPaged(r); s.has(paged) {
+		_ = s.root.RemoveAll(paged) // it is small, so it is downloaded again
+	}
 	staged := s.of(r.JobID, r.Path)
-	if _, err := os.Lstat(filepath.Join(s.root.Name(), staged)); err != nil {
+	if !s.has(staged) {
 		return
 	}
 	if dir, err := s.root.OpenRoot(path.Dir(staged)); err == nil {

@@ -196,6 +196,12 @@ func (t *transfer) count() {
 
 // pull copies the regular files to the stage.
 func (t *transfer) pull(ctx context.Context, wanted []*result) {
+	defer func() { t.report.Sent = t.progress.Sent }()
+	t.expect(wanted)
+	if err := t.pullPages(ctx, wanted); err != nil {
+		t.failed = t.cannotWrite(t.to.root.Name(), err)
+		return
+	}
 	var copies errgroup.Group
 	copies.SetLimit(parallelJobs)
 	for id, list := range t.prepareDownloads(ctx, wanted) {
@@ -207,19 +213,27 @@ func (t *transfer) pull(ctx context.Context, wanted []*result) {
 		})
 	}
 	t.failed = t.cannotWrite(t.to.root.Name(), copies.Wait())
-	t.report.Sent = t.progress.Sent
 }
 
-// prepareDownloads seeds the stage with earlier versions, and returns the regular files by job.
-func (t *transfer) prepareDownloads(ctx context.Context, wanted []*result) map[string][]files.File {
-	byJob := map[string][]files.File{}
+// expect adds the wanted results to the total of the progress reports.
+func (t *transfer) expect(wanted []*result) {
 	t.progress.Step = filecopy.StepCopying
 	for _, r := range wanted {
-		if r.Target != "" {
+		if r.Target == "" {
+			t.progress.Total += r.Bytes
+		}
+	}
+}
+
+// prepareDownloads seeds the stage with earlier versions, and returns by job the regular files
+// that no page has delivered.
+func (t *transfer) prepareDownloads(ctx context.Context, wanted []*result) map[string][]files.File {
+	byJob := map[string][]files.File{}
+	for _, r := range wanted {
+		if r.Target != "" || r.paged {
 			continue
 		}
 		byJob[r.JobID] = append(byJob[r.JobID], r.File)
-		t.progress.Total += r.Bytes
 		if r.earlier != "" && ctx.Err() == nil {
 			t.stage.seed(r)
 		}

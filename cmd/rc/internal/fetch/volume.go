@@ -330,6 +330,7 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 func (t *volumeTransfer) noteWaiting() { t.Note("waiting for another fetch from a volume") }
 
 func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {
+	t.expect(wanted)
 	list := t.prepareDownloads(ctx, wanted)[volumeMark]
 	err := t.download(list, func(o filecopy.Options) error {
 		return v.Pull(ctx, list, t.to.absolute(t.stage.of(volumeMark, v.Path)), o)

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
@@ -23,9 +21,6 @@ import (
 	"rcd/model"
 	"rcd/wire"
 )
-
-// parallelViews is the number of concurrent requests for the members of an array.
-const parallelViews = 8
 
 // This file decides which parts of which output volumes a fetch covers.
 
@@ -136,17 +131,14 @@ func (f *Fetcher) memberViews(ctx context.Context) (views []*wire.JobView, ended
 	if err != nil {
 		return nil, false, err
 	}
-	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
-	views = make([]*wire.JobView, len(members))
-	requests, ctx := errgroup.WithContext(ctx)
-	requests.SetLimit(parallelViews)
-	for i, m := range members {
-		requests.Go(func() (err error) {
-			views[i], err = f.owner.JobView(ctx, m.JobID)
-			return err
-		})
+	var started []string
+	for _, m := range list.Members {
+		if describe.HasStarted(&m) {
+			started = append(started, m.JobID)
+		}
 	}
-	return views, list.Array.Ended(), requests.Wait()
+	views, err = files.Views(ctx, f.owner, started, files.Query{FetchID: f.fetchID})
+	return views, list.Array.Ended(), err
 }
 
 // volumeScope describes which parts of one volume to fetch.

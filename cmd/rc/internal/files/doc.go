@@ -4,5 +4,5 @@
 //
 // File names are chosen by the job, so they must never be printed unescaped; see print.go.
 //
-// Start with list.go.
+// Start with list.go. pages.go and download.go save its requests for each job.
 package files

@@ -98,6 +98,7 @@ type Place struct {
 	rank      *wire.Job       // set if Host is not empty
 	transfers *Transfers      // see Query.Transfers
 	attempt   uint32          // the job attempt that the file comes from
+	reader    *reader         // it has listed the file; nil in a Volume
 }
 
 // add appends an entry unless it is outside the requested paths.
@@ -155,6 +156,12 @@ type Query struct {
 	Transfers *Transfers
 	// Receipts prepares the list for List.Receipts.
 	Receipts bool
+	// Contents has small files sent along with the listings, which saves Download a request.
+	Contents bool
+	// FetchID is a random ID for queries that share an entry in the audit log. The default is a new one.
+	FetchID string
+	// Members, if not nil, is the array as the caller has just read it.
+	Members *wire.ArrayMembers
 }
 
 // Of lists the results for a user-supplied job ID or array ID.
@@ -173,11 +180,15 @@ func Of(ctx context.Context, c *client.Client, jobs Resolver, id string, q Query
 // OfJob lists a job's results across all ranks, or only one rank's if view is a rank above 0. It
 // returns an error if a path other than "." matches nothing.
 func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
-	l, err := ofJob(ctx, c, view, q)
+	r := newReader(c, q)
+	if err := r.prefetchJobs(ctx, []*wire.JobView{view}, q); err != nil {
+		return nil, err
+	}
+	l, err := ofJob(ctx, r, view, q)
 	if err != nil {
 		return nil, err
 	}
-	return l.finish(q)
+	return l.finish(r, q)
 }
 
 // ChangedPaths returns the files that a job wrote, and with --mirror those that it deleted. Each
@@ -209,7 +220,7 @@ func ChangedPaths(ctx context.Context, c *client.Client, id string) (map[string]
 	return paths, nil
 }
 
-func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
+func ofJob(ctx context.Context, c *reader, view *wire.JobView, q Query) (*List, error) {
 	job := &view.Job
 	if err := checkJob(job); err != nil {
 		return nil, err
@@ -268,7 +279,7 @@ func IsNotStarted(err error) bool { return errors.As(err, new(notStarted)) }
 
 // finish removes unrequested directories and totals the file sizes. It returns an error if the
 // requested path matches nothing.
-func (l *List) finish(q Query) (*List, error) {
+func (l *List) finish(r *reader, q Query) (*List, error) {
 	if !q.Directories {
 		l.Files = slices.DeleteFunc(l.Files, func(f File) bool { return f.Mode.IsDir() })
 	}
@@ -286,8 +297,9 @@ func (l *List) finish(q Query) (*List, error) {
 	if l.Files == nil {
 		l.Files = []File{} // not null in JSON
 	}
-	for _, f := range l.Files {
+	for i, f := range l.Files {
 		l.Bytes += f.Bytes
+		l.Files[i].reader = r
 	}
 	return l, nil
 }
@@ -320,12 +332,14 @@ func (f *File) rankCopy() rankcopy.Copy {
 }
 
 // OfArray is like OfJob, but lists every array member that has started.
-func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, error) {
-	array, err := c.ArrayMembers(ctx, id, client.MembersOptions{})
-	if err != nil {
-		return nil, err
+func OfArray(ctx context.Context, c *client.Client, id string, q Query) (_ *List, err error) {
+	array := q.Members
+	if array == nil {
+		if array, err = c.ArrayMembers(ctx, id, client.MembersOptions{}); err != nil {
+			return nil, err
+		}
 	}
-	members := slices.DeleteFunc(array.Members, func(m wire.ArrayMember) bool {
+	members := slices.DeleteFunc(slices.Clone(array.Members), func(m wire.ArrayMember) bool {
 		return m.StartedAt == nil && (m.Work == nil || len(m.Work.Hosts) == 0)
 	})
 	if len(members) == 0 {
@@ -342,22 +356,28 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 		l.warn(text, sharedWarning{text: text})
 	}
 	members = slices.DeleteFunc(members, func(m wire.ArrayMember) bool { return q.Except[m.JobID] })
+	r := newReader(c, q)
+	views, err := r.prefetchMembers(ctx, members, q)
+	if err != nil {
+		return nil, err
+	}
+	r.prefetchVolumes(ctx, views, q)
 	err = l.addEach(ctx, len(members), func(ctx context.Context, i int) (*List, error) {
-		view, err := c.JobView(ctx, members[i].JobID)
+		view, err := r.JobView(ctx, members[i].JobID)
 		if err != nil {
 			return nil, err
 		}
-		return ofMember(ctx, c, view, q)
+		return ofMember(ctx, r, view, q)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return l.finish(q)
+	return l.finish(r, q)
 }
 
 // ofMember lists one array member. If the caller has already fetched the member, deleted results
 // cause only a warning.
-func ofMember(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
+func ofMember(ctx context.Context, c *reader, view *wire.JobView, q Query) (*List, error) {
 	l, err := ofJob(ctx, c, view, q)
 	deleted := (err == nil && l.PartlyDeleted) || (err != nil && failure.CodeOf(err) == failure.ExitNotFound)
 	if !deleted || !q.Fetched[view.Job.ID] {

@@ -96,14 +96,14 @@ func (o Origin) NeedsTransfer() bool { return !o.Stored && !o.Saved && len(o.Lis
 // OfCopy lists the results that a copy could have read, only for List.Receipts. origins has an
 // entry for the ID of each rank that had any of the copy's sources.
 func OfCopy(ctx context.Context, c *client.Client, view *wire.JobView, origins map[string]Origin) (*List, error) {
-	l := &List{ID: view.Job.ID}
+	l, r := &List{ID: view.Job.ID}, newReader(c, Query{})
 	for _, rank := range stored.Ranks(view) {
 		from, read := origins[rank.ID]
 		if !read {
 			continue
 		}
 		part := &List{ID: l.ID, path: ".", wantsReceipts: true}
-		if err := part.addOrigin(ctx, c, &rank, from); err != nil {
+		if err := part.addOrigin(ctx, r, &rank, from); err != nil {
 			return nil, err // without this rank, it is unknown whose files it hides
 		}
 		l.inventories = append(l.inventories, part.inventories...)
@@ -112,7 +112,7 @@ func OfCopy(ctx context.Context, c *client.Client, view *wire.JobView, origins m
 }
 
 // addOrigin lists a rank's results and takes their inventory, which is invalid after an error.
-func (l *List) addOrigin(ctx context.Context, c *client.Client, rank *wire.Job, from Origin) (err error) {
+func (l *List) addOrigin(ctx context.Context, c *reader, rank *wire.Job, from Origin) (err error) {
 	switch {
 	case from.Saved:
 		err = l.addStored(ctx, stored.Saved{Client: c}, rank.Work.Saved, rank.ID)

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -154,21 +155,90 @@ func (v *Volume) Close() {
 	clear(v.open)
 }
 
-// addVolume adds the current files at l.path, which must be inside a volume. It reports their paths
-// as the job sees them.
-func (l *List) addVolume(ctx context.Context, c *client.Client, view *wire.JobView) error {
-	volume, _ := l.job.Volumes.At(l.path)
-	inside := stored.InVolume(l.job, volume, l.path)
+// volumeListings has a listing of a volume for each host, with the paths of all of an array's members.
+// It is closed, so it cannot be pulled from.
+type volumeListings map[string]*Volume
+
+// volumeRequests returns what to ask each host in order to list a job's path inside a volume.
+func volumeRequests(ctx context.Context, view *wire.JobView, name string, locate stored.VolumeLocator) (map[string]*VolumeRequest, error) {
+	volume, _ := view.Job.Volumes.At(name)
+	inside := stored.InVolume(&view.Job, volume, name)
 	requests := map[string]*VolumeRequest{}
 	for _, rank := range stored.Ranks(view) {
-		at, err := l.locateVolume(ctx, &rank, volume)
+		at, err := locate(ctx, &rank, volume)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		requests[at.Host] = &VolumeRequest{&rank, at.DeviceID, filecopy.VolumeParts{Named: [][]byte{[]byte(inside)}}}
 	}
-	v := OpenVolume(ctx, c, volume, requests, client.CopyOptions{})
-	defer v.Close()
+	return requests, nil
+}
+
+// prefetchVolumes lists the members' paths with one transfer job for each host, if q.Path is in a
+// volume. The members of an array have the same volumes.
+func (r *reader) prefetchVolumes(ctx context.Context, views []*wire.JobView, q Query) {
+	byHost := map[string]*VolumeRequest{}
+	for _, view := range views {
+		if _, inVolume := view.Job.Volumes.At(q.Path); !inVolume || q.Saved || checkJob(&view.Job) != nil {
+			continue
+		}
+		requests, _ := volumeRequests(ctx, view, q.Path, q.LocateVolume) // addVolume reports the error
+		for host, request := range requests {
+			if all := byHost[host]; all == nil {
+				byHost[host] = request
+			} else if !bytes.Equal(all.Named[0], request.Named[0]) { // only an output volume has a directory for each member
+				all.Named = append(all.Named, request.Named...)
+			}
+		}
+	}
+	r.volumes = volumeListings{}
+	for host, request := range byHost {
+		volume, _ := request.Rank.Volumes.At(q.Path)
+		v := OpenVolume(ctx, r.Client, volume, map[string]*VolumeRequest{host: request}, client.CopyOptions{})
+		v.Close()
+		slices.SortFunc(v.Files, func(a, b File) int { return bundle.ComparePaths([]byte(a.Path), []byte(b.Path)) })
+		if v.Unread == 0 { // otherwise, each member must find out whether the unread paths are its own
+			r.volumes[host] = v
+		}
+	}
+}
+
+// partAt returns a listing of top, as OpenVolume would for the requests of a job on one host. It returns
+// nil if the job is not among those that prefetchVolumes has listed.
+func (r *reader) partAt(top string, view *wire.JobView, requests map[string]*VolumeRequest) *Volume {
+	for host, request := range requests {
+		all := r.volumes[host]
+		if all == nil || len(requests) > 1 || r.job(view.Job.ID).view == nil {
+			break
+		}
+		part := &Volume{Volume: all.Volume, Err: all.Err}
+		first, _ := slices.BinarySearchFunc(all.Files, []byte(top), func(f File, top []byte) int { return bundle.ComparePaths([]byte(f.Path), top) })
+		for _, f := range all.Files[first:] {
+			if !bundle.Within(f.Path, top) {
+				break
+			}
+			f.rank = request.Rank
+			part.Files = append(part.Files, f)
+		}
+		return part
+	}
+	return nil
+}
+
+// addVolume adds the current files at l.path, which must be inside a volume. It reports their paths
+// as the job sees them.
+func (l *List) addVolume(ctx context.Context, c *reader, view *wire.JobView) error {
+	volume, _ := l.job.Volumes.At(l.path)
+	top := path.Join(volume.Path, stored.InVolume(l.job, volume, l.path))
+	requests, err := volumeRequests(ctx, view, l.path, l.locateVolume)
+	if err != nil {
+		return err
+	}
+	v := c.partAt(top, view, requests)
+	if v == nil {
+		v = OpenVolume(ctx, c.Client, volume, requests, client.CopyOptions{})
+		defer v.Close()
+	}
 	if errors.Is(v.Err, filecopy.ErrNotFound) {
 		return failure.NotFound(v.Err.Error())
 	}
@@ -177,7 +247,7 @@ func (l *List) addVolume(ctx context.Context, c *client.Client, view *wire.JobVi
 		l.warn(text, sharedWarning{l.ID, text})
 	}
 	for _, f := range v.Files {
-		if rest, found := strings.CutPrefix(f.Path, path.Join(v.Path, inside)); found && !f.Mode.IsDir() {
+		if rest, found := strings.CutPrefix(f.Path, top); found && !f.Mode.IsDir() {
 			l.add(bundle.Entry{Path: []byte(l.path + rest), Size: f.Bytes, Modified: f.Modified.UnixNano(), Target: []byte(f.Target)}, f.Place)
 		}
 	}

@@ -110,16 +110,16 @@ func (c Cluster) JobOrMember(ctx context.Context, id string) (*wire.Job, error) 
 		}
 		return &view.Job, nil
 	}
-	if _, err := c.Client.Array(ctx, id); err != nil {
-		return nil, err
-	}
 	members, err := c.Client.Jobs(ctx, client.JobsOptions{Array: id, Limit: 1})
 	if err != nil {
 		return nil, err
 	}
-	if len(members) == 0 {
-		return nil, failure.WithSteps(failure.NotFound(fmt.Sprintf("the jobs of array %s have expired from the history; see: rc describe %[1]s", id)),
-			"Show the array: rc describe "+id)
+	if len(members) > 0 {
+		return &members[0], nil
 	}
-	return &members[0], nil
+	if _, err := c.Client.Array(ctx, id); err != nil {
+		return nil, err
+	}
+	return nil, failure.WithSteps(failure.NotFound(fmt.Sprintf("the jobs of array %s have expired from the history; see: rc describe %[1]s", id)),
+		"Show the array: rc describe "+id)
 }

@@ -1,0 +1,115 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"syscall"
+
+	"rcd/cmd/rc/internal/files"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/progress"
+)
+
+// This file stages the results that arrive in pages, without a transfer job.
+
+const (
+	// pagedDir is their directory in the stage. It is flat, which saves creating and removing a
+	// directory for each array member, and no two of its names can collide on any file system.
+	pagedDir = "paged"
+	// maxResent is the size above which a file is left to a transfer job if an earlier version or an
+	// interrupted transfer is here. A transfer does not send that data again.
+	maxResent = 1 << 20
+)
+
+// ofPaged returns the staging path of a result that arrives in a page, relative to the destination.
+func (s *stage) ofPaged(r *result) string {
+	return path.Join(s.name, pagedDir, bundle.SumOf([]byte(r.name)).String()[:32])
+}
+
+// pullPages stages the wanted results that pages can deliver, and sets paged and contents in each.
+func (t *transfer) pullPages(ctx context.Context, wanted []*result) error {
+	var missing []*result
+	var list []files.File
+	for _, r := range wanted {
+		switch {
+		case r.Target != "":
+		case r.Bytes > maxResent && (r.earlier != "" || t.stage.has(t.stage.of(r.JobID, "."))):
+		case t.resumePaged(r):
+			t.advance(&filecopy.Progress{}, filecopy.Progress{Done: r.Bytes})
+		default:
+			missing, list = append(missing, r), append(list, r.File)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	name := path.Join(t.stage.name, pagedDir)
+	if err := makeRealDirectory(t.to.root, name, 0o700); err != nil {
+		return err
+	}
+	dir, err := t.to.root.OpenRoot(name)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	silence := t.watchSilence(hostsOf(list))
+	defer silence.Stop()
+	ctx = progress.Observe(ctx, func() { // on a slow link, a page takes longer than longSilence
+		if silence.Stop() {
+			silence.Reset(longSilence)
+		}
+	})
+	return files.Download(ctx, list, func(i int, data []byte) error {
+		r := missing[i]
+		if err := writePaged(dir, path.Base(t.stage.ofPaged(r)), r, data); err != nil {
+			return err
+		}
+		r.paged, r.contents = true, bundle.SumOf(data).String()
+		t.advance(&filecopy.Progress{}, filecopy.Progress{Done: r.Bytes, Sent: r.Bytes})
+		progress.Report(ctx)
+		return nil
+	})
+}
+
+// resumePaged takes over the download of an interrupted fetch, if fillStage has kept one.
+func (t *transfer) resumePaged(r *result) bool {
+	staged := t.stage.ofPaged(r)
+	info, err := os.Lstat(t.to.absolute(staged))
+	if err != nil {
+		return false
+	}
+	if t.to.resembles(staged, info, r) {
+		r.contents, err = t.to.contentsOf(staged)
+		r.paged = err == nil
+	}
+	if !r.paged {
+		_ = t.to.root.RemoveAll(staged) // if this fails, so does writePaged
+	}
+	return r.paged
+}
+
+// writePaged creates a file with a result's contents, permissions and time. It leaves no partial file.
+func writePaged(dir *os.Root, name string, r *result, data []byte) error {
+	// O_NONBLOCK has no effect on a file, but saves package os four system calls.
+	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, 0o600)
+	if err != nil {
+		return err
+	}
+	mode := r.Mode.Perm()
+	if filepath.Separator != '/' {
+		mode |= fs.FileMode(0o200) // Windows does not replace a read-only file
+	}
+	_, err = f.Write(data)
+	_ = f.Chmod(mode) // some file systems support neither modes nor times
+	if err = errors.Join(err, f.Close()); err != nil {
+		_ = dir.Remove(name)
+		return err
+	}
+	_ = dir.Chtimes(name, r.Modified, r.Modified)
+	return nil
+}
