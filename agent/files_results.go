@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bufio"
 	"context"
 	"maps"
 	"net"
@@ -72,23 +73,34 @@ func (a *agent) sendResultsSize(ctx context.Context, conn net.Conn, directory ui
 // deleteWait is how long a request waits for its deletion. The leader waits 3 s for the response.
 const deleteWait = 2 * time.Second
 
-// deleteResults deletes the directories of a job, and sends the outcome. A deletion that takes long continues
-// after the response.
-func (a *agent) deleteResults(conn net.Conn, order wire.DeleteOrder) {
+// deleteResults deletes the directories of jobs, and sends an outcome for each order. Deletions that
+// take long continue after the response.
+func (a *agent) deleteResults(conn net.Conn, orders []wire.DeleteOrder) {
 	defer func() { _ = conn.Close() }()
-	done := make(chan wire.HostResults, 1)
+	outcomes, finished := make(chan wire.HostResults, len(orders)), make(chan struct{})
 	a.wait.Go(func() {
-		state, freed := a.files.Delete(a.ctx, order)
+		defer close(finished)
+		release, closeClient := a.releaser()
+		defer closeClient()
+		a.files.DeleteAll(a.ctx, orders, release, func(state string, freed int64) {
+			outcomes <- wire.HostResults{State: state, Bytes: freed}
+		})
 		a.janitor.RemoveLargeCopies(a.ctx)
-		done <- wire.HostResults{State: state, Bytes: freed}
 	})
-	outcome := wire.HostResults{State: wire.DeletionRunning}
 	select {
-	case outcome = <-done:
+	case <-finished:
 	case <-time.After(deleteWait):
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
-	_ = wire.WriteFrame(conn, wire.HostResultsFrame(outcome)) // the reader may be gone
+	out, done := bufio.NewWriter(conn), len(outcomes)
+	for i := range orders {
+		outcome := wire.HostResults{State: wire.DeletionRunning}
+		if i < done {
+			outcome = <-outcomes
+		}
+		_ = wire.WriteFrame(out, wire.HostResultsFrame(outcome)) // the reader may be gone
+	}
+	_ = out.Flush()
 }
 
 // mayReturn reports whether the lease table may return a job to the queue without a retry. The caller holds mu.

@@ -305,6 +305,10 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.serveUnfetched(ctx, conn, *open.Unfetched)
 		return
 	}
+	if open.Deletions != nil {
+		a.deleteResults(conn, open.Deletions.List)
+		return
+	}
 	number, ok := model.ParseJobID(open.Job)
 	if !ok {
 		_ = relay.Refuse(conn, wire.StreamError{Code: "bad_request", Message: "the request has no valid job ID; send an ID like j-7"}) // the client may have disconnected
@@ -325,7 +329,7 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		return
 	}
 	if open.Delete != nil {
-		a.deleteResults(conn, *open.Delete)
+		a.deleteResults(conn, []wire.DeleteOrder{*open.Delete})
 		return
 	}
 	if open.Served != nil {

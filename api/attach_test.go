@@ -52,6 +52,10 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		go serveUnfetched(there, *open.Unfetched)
 		return here, nil
 	}
+	if open.Deletions != nil {
+		go serveDeletions(there, open.Deletions.List, n.cluster.protocol)
+		return here, nil
+	}
 	if open.Delete != nil && open.Delete.Unfetched {
 		go serveUnfetchedDeletion(there, *open.Delete)
 		return here, nil

@@ -92,6 +92,8 @@ var audited = map[string]string{
 	deleteVolumeRoute:              "- it needs feature level 9; see TestAVolumeDeletionIsAudited",
 	fetchedRoute:                   "- not in the log",
 	deleteResultsRoute:             "- it needs feature level 6; see TestADeletionIsAuditedOnceForEachCaller",
+	fetchedPageRoute:               "- not in the log",
+	deletePageRoute:                "- it needs feature level 6; see TestAPageDeletesOnlyWhatItsCallerMay",
 	releaseResultsRoute:            "- it is the report of a host",
 	reportRoute:                    "- it is the report of a host",
 	saveRoute:                      "- it needs the token of a job; see TestASaveReturnsWhenItsHostHasReported",

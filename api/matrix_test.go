@@ -112,6 +112,8 @@ POST   /v1/jobs/{id}/results/release   role   role   role   ok     unkept role  
 POST   /v1/jobs/{id}/results/fetched   ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/results/delete    ok     owner  role   role   role   role   ok
 POST   /v1/results/read                ok     ok     role   role   role   role   ok
+POST   /v1/results/fetched             ok     ok     role   role   role   role   ok
+POST   /v1/results/delete              ok     ok     role   role   role   role   ok
 POST   /v1/unfetched:list              ok     ok     role   role   role   role   ok
 POST   /v1/hosts/{id}/unfetched/delete ok     ok     role   role   role   role   ok
 GET    /v1/hosts/{id}/unfetched/files  ok     ok     role   role   role   role   ok

@@ -200,6 +200,11 @@ var unseen = map[string]string{
 	unfetchedReceiptRoute + " 504":                 "see above",
 	unfetchedReceiptRoute + " 504 outcome_unknown": "see above",
 
+	fetchedPageRoute + " 504":                 "see above",
+	fetchedPageRoute + " 504 outcome_unknown": "see above",
+	deletePageRoute + " 504":                  "see above",
+	deletePageRoute + " 504 outcome_unknown":  "see above",
+
 	fetchedRoute + " 504":                 "see above",
 	fetchedRoute + " 504 outcome_unknown": "see above",
 

@@ -71,6 +71,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			deleteVolumeRoute:             deletionOf(annsVolume),
 			deleteUnfetchedRoute:          `{"submitter":"ann","job_id":"j-90"}`,
 			unfetchedReceiptRoute:         `{"submitter":"ann","job_id":"j-90","version":"` + sampleID + `"}`,
+			fetchedPageRoute:              `{"receipts":[]}`,
 			reportRoute:                   `{"lease":3}`,
 			releaseResultsRoute:           `{"lease":3}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,

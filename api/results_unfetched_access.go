@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 
-	"rcd/fsm/command"
 	"rcd/internal/bundle"
 	"rcd/model"
 	"rcd/raftnode"
@@ -48,27 +47,28 @@ func (s *server) deleteUnfetched(ctx context.Context, c *call, in wire.Unfetched
 	if err != nil {
 		return nil, err
 	}
-	c.index = v.Index()
-	a, err := v.parseDirectoryAccess(c.who, c.target, in)
-	if err != nil {
+	d := v.directoryDeletion(c.who, c.target, in)
+	if d.refused != nil {
+		return nil, d.refused
+	}
+	if _, err := s.runDeletions(ctx, v, c, []*deletion{d}, false); err != nil {
 		return nil, err
+	}
+	return d.hosts[0], nil
+}
+
+// directoryDeletion checks and plans the deletion of one unfetched directory.
+func (v *view) directoryDeletion(who Identity, host string, in wire.UnfetchedDirectoryRequest) *deletion {
+	a, err := v.parseDirectoryAccess(who, host, in)
+	if err != nil {
+		return &deletion{refused: err}
 	}
 	// The host learns with a delay that a new job needs the directory.
 	if job := v.Job(a.number); job != nil && slices.ContainsFunc(v.Ranks(job), needsItsResults) {
-		return wire.HostDeletion{Host: c.target, State: wire.DeletionInUse}, nil
+		return &deletion{hosts: []wire.HostDeletion{{Host: host, State: wire.DeletionInUse}}}
 	}
-	s.Logger.Info("deleting an unfetched directory on request", "job", a.number, "host", c.target, "by", a.caller.Submitter, "role", c.who.Role)
-	if err := s.recordDeletion(ctx, v, c, &command.ResultsDelete{Job: a.number, By: a.caller.Submitter}); errors.Is(err, raftnode.ErrNotLeader) {
-		return nil, err
-	} else if err != nil {
-		s.Logger.Warn("the deletion is missing from the audit log", "job", a.number, "err", err)
-	}
-	order := &wire.DeleteOrder{Unfetched: true, Directory: a.number, Lease: a.lease, Owner: a.owner, Admin: c.who.Role == model.RoleAdmin}
-	done, err := s.deleteOnHost(ctx, a.caller, c.target, order)
-	if errors.Is(err, raftnode.ErrNotLeader) {
-		return nil, err
-	}
-	return done, nil
+	order := wire.DeleteOrder{Unfetched: true, Directory: a.number, Lease: a.lease, Owner: a.owner, Admin: who.Role == model.RoleAdmin}
+	return &deletion{number: a.number, by: a.caller.Submitter, hosts: []wire.HostDeletion{{Host: host}}, orders: []wire.DeleteOrder{order}}
 }
 
 func (s *server) readUnfetched(w http.ResponseWriter, r *http.Request, who Identity) error {

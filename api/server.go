@@ -132,6 +132,8 @@ type server struct {
 
 	leaderWaiters *fair.Slots // one slot for each request that waits for a new leader
 
+	receiptPages, deletionPages pageSlots
+
 	forecasts forecasts
 	readiness readiness
 	downloads compress.Link // of objects, by all clients
@@ -154,6 +156,8 @@ func newServer(config Config, backend Backend) *server {
 		waiters:   slots(maxWaiters),
 		readiness: readiness{slot: make(chan struct{}, 1)},
 
+		receiptPages:  make(pageSlots, maxProposingPages),
+		deletionPages: make(pageSlots, maxProposingPages),
 		leaderWaiters: fair.NewSlots(maxLeaderWaiters, config.MaxConnections/leaderWaiterShare),
 	}
 	s.openapiText = sync.OnceValue(s.encodeDocument)

@@ -40,6 +40,9 @@ const (
 	oldPrefix  = "old-"
 )
 
+// ReleaseFunc is the type of Config.Release. It must be safe for concurrent use.
+type ReleaseFunc func(ctx context.Context, job uint64, request wire.ResultsRelease) error
+
 // Config configures Dirs.
 type Config struct {
 	DataDir string // absolute
@@ -59,7 +62,7 @@ type Config struct {
 	Stat func(dir string) (room.Disk, error)
 	// Release, if set, tells the cluster that this host is deleting a job's results. It also
 	// succeeds if the controllers have no copy. Its error wraps ctx's if they do not respond.
-	Release func(ctx context.Context, job uint64, request wire.ResultsRelease) error
+	Release ReleaseFunc
 	// LeaderSilence, if set, returns the time since the leader's last message. It must not block.
 	LeaderSilence func() time.Duration
 	// WrittenOutside, if set, returns for each running job the total size of the files on a disk

@@ -3,6 +3,7 @@ package workdir
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"rcd/wire"
@@ -95,7 +96,7 @@ func (d *Dirs) Purge(ctx context.Context, before time.Time) {
 		if d.stateOf(e, d.measure(ctx, e)) != unfetched { // the next Sweep removes it, without a notice
 			return true
 		}
-		err := d.notifyRemoval(ctx, e)
+		err := d.notifyRemoval(ctx, d.Release, e)
 		if err == nil {
 			d.remove(e, causePurged)
 		}
@@ -124,23 +125,34 @@ func (d *Dirs) eachExpired(ctx context.Context, before time.Time, do func(entry)
 	}
 }
 
-// notifyRemoval tells the controllers that a directory is about to be removed, because they evict
-// their copy of its results only while the host has one. The caller holds d.removing, which is
-// unlocked during the request.
-func (d *Dirs) notifyRemoval(ctx context.Context, e entry) error {
-	// Do not rely on the storedMark. A full disk may have prevented it, or a restore outdated it.
-	o := readOrigin(e.path)
-	run := o.runIn(e.path)
-	if run.Lease == 0 || o.Cluster != d.Table().Cluster {
+// notifyRemoval tells the controllers that directories are about to be removed, because they evict
+// their copy of the results only while the host has one. The caller holds d.removing, which is
+// unlocked during the requests. These are concurrent.
+func (d *Dirs) notifyRemoval(ctx context.Context, release ReleaseFunc, dirs ...entry) error {
+	var runs []lastRun
+	for _, e := range dirs {
+		// Do not rely on the storedMark. A full disk may have prevented it, or a restore outdated it.
+		o := readOrigin(e.path)
+		if run := o.runIn(e.path); run.Lease != 0 && o.Cluster == d.Table().Cluster {
+			runs = append(runs, run)
+		}
+	}
+	if len(runs) == 0 {
 		return nil
 	}
 	<-d.removing
 	defer func() { d.removing <- struct{}{} }()
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	err := d.Release(ctx, run.Job, wire.ResultsRelease{Lease: run.Lease})
-	if err != nil {
-		d.Log.Warn("failed to notify the controllers before deleting the results of a job", "job", run.Job, "err", err)
+	errs := make([]error, len(runs))
+	var requests sync.WaitGroup
+	for i, run := range runs {
+		requests.Go(func() {
+			if errs[i] = release(ctx, run.Job, wire.ResultsRelease{Lease: run.Lease}); errs[i] != nil {
+				d.Log.Warn("failed to notify the controllers before deleting the results of a job", "job", run.Job, "err", errs[i])
+			}
+		})
 	}
-	return err
+	requests.Wait()
+	return errors.Join(errs...)
 }

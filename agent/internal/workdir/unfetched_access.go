@@ -5,7 +5,6 @@ import (
 	"hash/fnv"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -56,17 +55,28 @@ func (d *Dirs) isOwnedBy(dir, owner string) bool {
 }
 
 // numbered returns the directories with a job number in their names, including those set aside.
-func (d *Dirs) numbered(number uint64) (dirs []entry) {
+func (d *Dirs) numbered(number uint64) []entry { return d.entriesAt(d.pathsByNumber()[number]) }
+
+// pathsByNumber lists all job directories by the job number in their names, including those set aside.
+func (d *Dirs) pathsByNumber() map[uint64][]string {
+	paths := map[uint64][]string{}
 	for _, root := range d.Roots() {
 		files, _ := os.ReadDir(root) // the root may not exist yet
 		for _, file := range files {
-			if number == 0 || numberOf(file.Name()) != number {
-				continue
+			if number := numberOf(file.Name()); number != 0 {
+				paths[number] = append(paths[number], filepath.Join(root, file.Name()))
 			}
-			if info, err := file.Info(); err == nil {
-				job, _ := model.ParseJobID(file.Name()) // 0 if it was set aside
-				dirs = append(dirs, d.entryOf(filepath.Join(root, file.Name()), job, info))
-			}
+		}
+	}
+	return paths
+}
+
+// entriesAt describes the job directories at paths, skipping those that no longer exist.
+func (d *Dirs) entriesAt(paths []string) (dirs []entry) {
+	for _, path := range paths {
+		if info, err := os.Lstat(path); err == nil {
+			job, _ := model.ParseJobID(filepath.Base(path)) // 0 if it was set aside
+			dirs = append(dirs, d.entryOf(path, job, info))
 		}
 	}
 	return dirs
@@ -89,15 +99,6 @@ func (d *Dirs) listedLease(dir string) uint64 {
 	hash := fnv.New64a()
 	_, _ = hash.Write([]byte(dir + "\x00" + o.Cluster)) // never fails
 	return firstMadeUpLease + hash.Sum64()%firstMadeUpLease
-}
-
-// unfetchedToDelete returns the directory that an order names, if the caller may delete it. The
-// lease must match, because a later attempt's files are not those that the caller has seen listed.
-func (d *Dirs) unfetchedToDelete(order wire.DeleteOrder) []entry {
-	return slices.DeleteFunc(d.numbered(order.Directory), func(e entry) bool {
-		permitted := order.Admin || d.isOwnedBy(e.path, order.Owner)
-		return !permitted || d.listedLease(e.path) != order.Lease
-	})
 }
 
 // findOwned returns an owner's directory with a job number in its name, or ErrDeleted. A lease of 0

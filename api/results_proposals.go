@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+
+	"rcd/internal/progress"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+// A request for a page of jobs proposes one command for each job. It proposes them concurrently, so
+// that they share a few Raft log entries.
+
+// maxProposingPages limits the pages of one kind that propose at once. Receipts and deletions
+// together then fill less than 60% of the leader's queue of 8,192 commands, so that kills still fit.
+const maxProposingPages = 3
+
+// pageSlots has one slot for each page that is proposing.
+type pageSlots chan struct{}
+
+// proposeEach calls propose concurrently for 0 to n-1, and returns each call's error. If no slot
+// becomes free before ctx ends, it calls nothing and returns raftnode.ErrOverloaded.
+func (slots pageSlots) proposeEach(ctx context.Context, n int, propose func(i int) error) ([]error, error) {
+	if n > 1 {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-ctx.Done():
+			return nil, raftnode.ErrOverloaded
+		}
+		progress.Report(ctx)
+	}
+	errs := make([]error, n)
+	var proposals sync.WaitGroup
+	for i := range n {
+		proposals.Go(func() { errs[i] = propose(i) })
+	}
+	proposals.Wait()
+	return errs, nil
+}
+
+// refusalOfJob returns err if it concerns only one job of a page, and a retry would not help.
+// Otherwise it returns nil.
+func refusalOfJob(err error) *wire.Error {
+	refused, ok := errors.AsType[*refusal](err)
+	if !ok || refused.status >= http.StatusInternalServerError {
+		return nil
+	}
+	return &wire.Error{Code: refused.code, Message: refused.message}
+}
