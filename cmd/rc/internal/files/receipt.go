@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/stored"
@@ -17,12 +16,7 @@ import (
 // a download is complete enough for one. Each rank of a multi-node job has its own receipt.
 
 // Receipt reports that the results of a finished job, or of one rank, are on this machine.
-type Receipt struct {
-	Job string `json:"job"`
-	// SubmittedAt distinguishes jobs with the same ID in different clusters, or after a restore.
-	SubmittedAt time.Time           `json:"submitted_at"`
-	Request     wire.FetchedRequest `json:"request"`
-}
+type Receipt = wire.JobReceipt
 
 // inventory is the listing of one rank, before it is merged with those of the other ranks.
 type inventory struct {

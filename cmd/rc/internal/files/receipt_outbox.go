@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -25,7 +26,9 @@ const (
 	sendTimeout = 10 * time.Second
 	// resendTimeout limits how long earlier receipts can delay another command.
 	resendTimeout = 2 * time.Second
-	// parallelReceipts is the number of concurrent requests for an array.
+	// resendPage is small, so that a slow cluster can still answer a page within resendTimeout.
+	resendPage = 100
+	// parallelReceipts is the number of concurrent requests to a controller that accepts no pages.
 	parallelReceipts = 8
 )
 
@@ -48,6 +51,7 @@ func OutboxOf(conf config.Config) Outbox {
 type ReceiptCluster interface {
 	Job(ctx context.Context, id string) (*wire.Job, error)
 	ReportFetched(ctx context.Context, jobID string, fetched wire.FetchedRequest) error
+	ReportFetchedPage(ctx context.Context, receipts []Receipt) (*wire.FetchedPageResult, error)
 }
 
 // CountsAsFetch reports whether a download by this process counts as a fetch. A job's download does
@@ -61,22 +65,21 @@ func (o Outbox) Send(ctx context.Context, c ReceiptCluster, receipts []Receipt, 
 	if len(receipts) == 0 || !CountsAsFetch() || durable.SyncFiles(local) != nil {
 		return
 	}
-	requests, ctx := errgroup.WithContext(ctx)
-	requests.SetLimit(parallelReceipts)
-	for _, r := range receipts {
-		requests.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-			defer cancel()
-			err := report(ctx, c, r)
-			if isAnswered(err) {
+	failed := false
+	for page := range slices.Chunk(receipts, wire.MaxFetchedPage) {
+		answered := make([]bool, len(page))
+		if !failed {
+			answered = deliver(ctx, c, page)
+		}
+		for i, r := range page {
+			if answered[i] {
 				o.remove(r)
-				return nil
+			} else {
+				o.store(r)
+				failed = true
 			}
-			o.store(r)
-			return err
-		})
+		}
 	}
-	_ = requests.Wait()
 }
 
 // IsEmpty reports whether no receipt awaits Resend.
@@ -86,28 +89,66 @@ func (o Outbox) IsEmpty() bool { return len(o.entries()) == 0 }
 func (o Outbox) Resend(ctx context.Context, c ReceiptCluster) {
 	ctx, cancel := context.WithTimeout(ctx, resendTimeout)
 	defer cancel()
-	requests, ctx := errgroup.WithContext(ctx)
-	requests.SetLimit(parallelReceipts)
-	for _, e := range o.entries() {
-		requests.Go(func() error { return resend(ctx, c, filepath.Join(o.dir, e.Name())) })
+	for entries := range slices.Chunk(o.entries(), resendPage) {
+		var page []Receipt
+		var files []string
+		for _, e := range entries {
+			var r Receipt
+			file := filepath.Join(o.dir, e.Name())
+			if data, err := os.ReadFile(file); err != nil || json.Unmarshal(data, &r) != nil {
+				_ = os.Remove(file) // it can never be sent
+				continue
+			}
+			page = append(page, r)
+			files = append(files, file)
+		}
+		answered := deliver(ctx, c, page)
+		for i, file := range files {
+			if answered[i] {
+				_ = os.Remove(file) // sending it twice is harmless
+			}
+		}
+		if slices.Contains(answered, false) {
+			return
+		}
 	}
-	_ = requests.Wait()
 }
 
-// resend delivers the receipt in a file, and removes the file unless it returns an error.
-func resend(ctx context.Context, c ReceiptCluster, file string) error {
-	var r Receipt
-	if data, err := os.ReadFile(file); err == nil && json.Unmarshal(data, &r) == nil {
-		job, err := c.Job(ctx, r.Job)
-		if err == nil && job.SubmittedAt.Equal(r.SubmittedAt) {
-			err = report(ctx, c, r)
-		}
-		if !isAnswered(err) {
-			return err
-		}
+// deliver sends a page of receipts, and reports for each whether it needs no further attempt.
+func deliver(ctx context.Context, c ReceiptCluster, page []Receipt) (answered []bool) {
+	if len(page) == 0 {
+		return nil
 	}
-	_ = os.Remove(file) // sending it twice is harmless
-	return nil
+	limited, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	_, err := c.ReportFetchedPage(limited, page) // the refusal of a single receipt is final
+	if errors.Is(err, client.ErrUnknownRoute) {
+		return deliverSingly(ctx, c, page)
+	}
+	return slices.Repeat([]bool{isAnswered(err)}, len(page))
+}
+
+// deliverSingly is deliver for a 0.10.0 controller. It stops after the first failure.
+func deliverSingly(ctx context.Context, c ReceiptCluster, page []Receipt) (answered []bool) {
+	answered = make([]bool, len(page))
+	requests, ctx := errgroup.WithContext(ctx)
+	requests.SetLimit(parallelReceipts)
+	for i, r := range page {
+		requests.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+			defer cancel()
+			job, err := c.Job(ctx, r.Job)
+			if err == nil && job.SubmittedAt.Equal(r.SubmittedAt) {
+				err = report(ctx, c, r)
+			}
+			if answered[i] = isAnswered(err); answered[i] {
+				return nil
+			}
+			return err
+		})
+	}
+	_ = requests.Wait()
+	return answered
 }
 
 // report sends a receipt. A controller that cannot record downloads rejects the field Download as

@@ -78,7 +78,8 @@ type recorder struct {
 	submitted time.Time
 	err       error
 	recorded  int
-	old       bool // it rejects the field that version 0.10.0 lacks
+	old       bool // it rejects the route and the field that version 0.10.0 lacks
+	pages     int
 }
 
 func (r *recorder) Job(context.Context, string) (*wire.Job, error) {
@@ -95,6 +96,42 @@ func (r *recorder) ReportFetched(_ context.Context, _ string, fetched wire.Fetch
 	return r.err
 }
 
+func (r *recorder) ReportFetchedPage(_ context.Context, receipts []Receipt) (*wire.FetchedPageResult, error) {
+	if r.old {
+		return nil, &client.APIError{Status: http.StatusNotFound, Code: "http_404"}
+	}
+	r.pages++
+	for _, receipt := range receipts {
+		if r.err == nil && receipt.SubmittedAt.Equal(r.submitted) {
+			r.recorded++
+		}
+	}
+	return &wire.FetchedPageResult{}, r.err
+}
+
+func TestReceiptsAreSentInPagesAndNoneIsLost(t *testing.T) {
+	receipts := make([]Receipt, wire.MaxFetchedPage+1)
+	for i := range receipts {
+		receipts[i] = Receipt{Job: model.JobID(uint64(i + 1)), SubmittedAt: written}
+	}
+	outbox, cluster := Outbox{t.TempDir()}, &recorder{submitted: written}
+	outbox.Send(t.Context(), cluster, receipts, nil)
+	if cluster.pages != 2 || cluster.recorded != len(receipts) {
+		t.Errorf("recorded %d receipts in %d requests, want %d in 2", cluster.recorded, cluster.pages, len(receipts))
+	}
+	cluster = &recorder{submitted: written, err: context.DeadlineExceeded}
+	outbox.Send(t.Context(), cluster, receipts, nil)
+	outbox.Resend(t.Context(), cluster)
+	if cluster.pages != 2 {
+		t.Errorf("an unresponsive cluster got %d requests, want one from Send and one from Resend", cluster.pages)
+	}
+	cluster.err = nil
+	outbox.Resend(t.Context(), cluster)
+	if cluster.recorded != len(receipts) || !outbox.IsEmpty() {
+		t.Errorf("recorded %d receipts and kept %d, want %d and 0", cluster.recorded, len(outbox.entries()), len(receipts))
+	}
+}
+
 func TestAnUnansweredReceiptIsResentOnlyToItsJob(t *testing.T) {
 	noLeader := &client.APIError{Status: http.StatusServiceUnavailable}
 	for name, c := range map[string]struct {
@@ -108,13 +145,15 @@ func TestAnUnansweredReceiptIsResentOnlyToItsJob(t *testing.T) {
 		"rejected":                {&client.APIError{Status: http.StatusNotFound}, written, 0},
 		"another job has this ID": {noLeader, written.Add(time.Hour), 0},
 	} {
-		outbox, cluster := Outbox{t.TempDir()}, &recorder{submitted: c.submitted, err: c.first}
-		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written}}, nil)
-		outbox.Resend(t.Context(), cluster)
-		cluster.err = nil
-		outbox.Resend(t.Context(), cluster)
-		if cluster.recorded != c.want || !outbox.IsEmpty() {
-			t.Errorf("%s: recorded %d receipts and kept %d, want %d and 0", name, cluster.recorded, len(outbox.entries()), c.want)
+		for _, old := range []bool{false, true} {
+			outbox, cluster := Outbox{t.TempDir()}, &recorder{submitted: c.submitted, err: c.first, old: old}
+			outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written}}, nil)
+			outbox.Resend(t.Context(), cluster)
+			cluster.err = nil
+			outbox.Resend(t.Context(), cluster)
+			if cluster.recorded != c.want || !outbox.IsEmpty() {
+				t.Errorf("%s, old %v: recorded %d receipts and kept %d, want %d and 0", name, old, cluster.recorded, len(outbox.entries()), c.want)
+			}
 		}
 	}
 }

@@ -141,28 +141,11 @@ func (c Cluster) deleteWithoutRecord(ctx context.Context, out *Deletion, unknown
 		return fmt.Errorf("a directory named %s may belong to another cluster's job; to review it before deleting, run: rc files %[1]s --unfetched --all-users --delete", out.ID)
 	}
 	out.Jobs = []wire.ResultsDeletion{{JobID: out.ID}}
-	for _, dir := range dirs {
-		done, err := c.deleteDirectory(ctx, dir)
-		if err != nil {
-			return err
-		}
-		out.Jobs[0].Hosts = append(out.Jobs[0].Hosts, done)
+	done, err := c.deleteDirectories(ctx, dirs)
+	for _, d := range done {
+		out.Jobs[0].Hosts = append(out.Jobs[0].Hosts, d.Hosts...)
 	}
-	return nil
-}
-
-func (c Cluster) deleteDirectory(ctx context.Context, dir wire.UnfetchedResults) (wire.HostDeletion, error) {
-	done, err := c.repeatDeletion(ctx, dir.JobID, func(ctx context.Context, id string) (*wire.ResultsDeletion, error) {
-		done, err := c.Client.DeleteUnfetched(ctx, dir)
-		if err != nil {
-			return nil, err
-		}
-		return &wire.ResultsDeletion{JobID: id, Hosts: []wire.HostDeletion{*done}}, nil
-	})
-	if err != nil {
-		return wire.HostDeletion{}, err
-	}
-	return done.Hosts[0], nil
+	return cmp.Or(err, firstRefusal(done))
 }
 
 // UnfetchedDeletion is the result of DeleteUnfetched.
@@ -228,26 +211,31 @@ func (d *UnfetchedDeletion) add(r wire.UnfetchedResults, state string) {
 // was processed so far.
 func (c Cluster) DeleteUnfetched(ctx context.Context, q UnfetchedQuery, list *wire.UnfetchedList) (*UnfetchedDeletion, error) {
 	out := &UnfetchedDeletion{Deleted: []wire.UnfetchedResults{}, Kept: []KeptResults{}, Hosts: list.Hosts}
-	listed, away := map[string]bool{}, map[string]bool{}
+	listed := map[string]bool{}
+	var dirs []wire.UnfetchedResults
 	for _, r := range list.Results {
 		switch {
 		case r.InUse:
 			out.add(r, wire.DeletionInUse)
 		case r.Kind == wire.UnfetchedLastCopy:
 			listed[r.JobID] = true
-		case away[r.Host]:
-			out.add(r, wire.DeletionHostAway)
 		default:
-			done, err := c.deleteDirectory(ctx, r)
-			if err != nil {
-				return out, err
-			}
-			out.add(r, done.State)
-			away[r.Host] = done.State == wire.DeletionHostAway
-			if r.Kind == wire.UnfetchedDirectory && done.State == wire.DeletionDone {
-				listed[r.JobID] = true
-			}
+			dirs = append(dirs, r)
 		}
+	}
+	done, err := c.deleteDirectories(ctx, dirs)
+	for i, d := range done {
+		if d.refused != nil {
+			continue
+		}
+		r, state := dirs[i], d.Hosts[0].State
+		out.add(r, state)
+		if r.Kind == wire.UnfetchedDirectory && state == wire.DeletionDone {
+			listed[r.JobID] = true
+		}
+	}
+	if err := cmp.Or(err, firstRefusal(done)); err != nil {
+		return out, err
 	}
 	if q.Host != "" || len(listed) == 0 {
 		return out, nil
@@ -265,6 +253,8 @@ func (c Cluster) purgeLastCopies(ctx context.Context, q UnfetchedQuery, listed m
 		return err
 	}
 	onHost, complete := remainingDirectories(left, out.Deleted)
+	var copies []wire.UnfetchedResults
+	var ids []string
 	for _, r := range left.Results {
 		if r.Kind != wire.UnfetchedLastCopy || !listed[r.JobID] || !q.selects(r) {
 			continue
@@ -287,16 +277,20 @@ func (c Cluster) purgeLastCopies(ctx context.Context, q UnfetchedQuery, listed m
 			out.add(r, keptForDirectory)
 			continue
 		}
-		switch done, err := c.deleteOnHosts(ctx, r.JobID, true); {
-		case err != nil:
-			return err
-		case len(done.Purge.Controllers) > 0:
-			out.add(r, wire.DeletionFailed)
+		copies = append(copies, r)
+		ids = append(ids, r.JobID)
+	}
+	done, err := c.deleteJobs(ctx, ids, true)
+	for i, d := range done {
+		switch {
+		case d.refused != nil:
+		case len(d.Purge.Controllers) > 0:
+			out.add(copies[i], wire.DeletionFailed)
 		default:
-			out.add(r, wire.DeletionDone)
+			out.add(copies[i], wire.DeletionDone)
 		}
 	}
-	return nil
+	return cmp.Or(err, firstRefusal(done))
 }
 
 // remainingDirectories returns the jobs in the history that still have a directory in list, and whether
