@@ -12,7 +12,7 @@ import (
 // field, as a reminder that the leader must not send the field to older hosts.
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
-		reflect.TypeFor[StreamOpen]():      20,
+		reflect.TypeFor[StreamOpen]():      21,
 		reflect.TypeFor[FetchedOrder]():    4,
 		reflect.TypeFor[ServedRead]():      8,
 		reflect.TypeFor[model.LayerPart](): 8,
