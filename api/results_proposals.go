@@ -18,12 +18,12 @@ import (
 // together then fill less than 60% of the leader's queue of 8,192 commands, so that kills still fit.
 const maxProposingPages = 3
 
-// pageSlots has one slot for each page that is proposing.
-type pageSlots chan struct{}
+// proposalSlots has one slot for each page that is proposing.
+type proposalSlots chan struct{}
 
 // proposeEach calls propose concurrently for 0 to n-1, and returns each call's error. If no slot
 // becomes free before ctx ends, it calls nothing and returns raftnode.ErrOverloaded.
-func (slots pageSlots) proposeEach(ctx context.Context, n int, propose func(i int) error) ([]error, error) {
+func (slots proposalSlots) proposeEach(ctx context.Context, n int, propose func(i int) error) ([]error, error) {
 	if n > 1 {
 		select {
 		case slots <- struct{}{}:

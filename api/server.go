@@ -132,7 +132,7 @@ type server struct {
 
 	leaderWaiters *fair.Slots // one slot for each request that waits for a new leader
 
-	receiptPages, deletionPages pageSlots
+	receiptPages, deletionPages proposalSlots
 
 	forecasts forecasts
 	readiness readiness
@@ -156,8 +156,8 @@ func newServer(config Config, backend Backend) *server {
 		waiters:   slots(maxWaiters),
 		readiness: readiness{slot: make(chan struct{}, 1)},
 
-		receiptPages:  make(pageSlots, maxProposingPages),
-		deletionPages: make(pageSlots, maxProposingPages),
+		receiptPages:  make(proposalSlots, maxProposingPages),
+		deletionPages: make(proposalSlots, maxProposingPages),
 		leaderWaiters: fair.NewSlots(maxLeaderWaiters, config.MaxConnections/leaderWaiterShare),
 	}
 	s.openapiText = sync.OnceValue(s.encodeDocument)
