@@ -4,6 +4,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -35,11 +36,21 @@ func (l *lane) reserve(n int) time.Time {
 	return l.free
 }
 
-// carry copies until from ends, and then closes to.
-func (l *lane) carry(to, from net.Conn) {
+// trips is the length of the longest chain of round trips that one end of a link has seen.
+type trips struct{ atomic.Int64 }
+
+func (t *trips) raise(n int64) {
+	for old := t.Load(); old < n && !t.CompareAndSwap(old, n); old = t.Load() {
+	}
+}
+
+// carry copies until from ends, and then closes to. Each packet raises receiver to what sender was
+// when it left, plus step.
+func (l *lane) carry(to, from net.Conn, receiver, sender *trips, step int64) {
 	type packet struct {
 		data    []byte
 		arrives time.Time
+		trips   int64
 	}
 	flying := make(chan packet, 1024)
 	go func() {
@@ -51,12 +62,13 @@ func (l *lane) carry(to, from net.Conn) {
 				return
 			}
 			left := l.reserve(n)
-			flying <- packet{data[:n], left.Add(l.delay)}
+			flying <- packet{data[:n], left.Add(l.delay), sender.Load() + step}
 			time.Sleep(time.Until(left) - linkQueue)
 		}
 	}()
 	for p := range flying {
 		time.Sleep(time.Until(p.arrives))
+		receiver.raise(p.trips)
 		_, _ = to.Write(p.data) // the other direction then closes from
 	}
 	_ = to.Close()
@@ -66,6 +78,7 @@ func (l *lane) carry(to, from net.Conn) {
 type link struct {
 	up, down lane
 	work     sync.WaitGroup
+	client   trips // consecutive round trips, including the handshakes
 }
 
 // forward serves the connections of a listener until that is closed.
@@ -76,14 +89,17 @@ func (l *link) forward(listener net.Listener, target string) {
 			return
 		}
 		l.work.Go(func() {
+			connected := l.client.Load() + 1
 			time.Sleep(2 * l.up.delay) // the handshake of TCP
+			l.client.raise(connected)
 			far, err := net.Dial("tcp", target)
 			if err != nil {
 				_ = near.Close()
 				return
 			}
-			l.work.Go(func() { l.down.carry(near, far) })
-			l.up.carry(far, near)
+			var server trips
+			l.work.Go(func() { l.down.carry(near, far, &l.client, &server, 0) })
+			l.up.carry(far, near, &server, &l.client, 1)
 		})
 	}
 }
@@ -91,7 +107,15 @@ func (l *link) forward(listener net.Listener, target string) {
 // overSlowLink calls use with addresses that lead to the targets, separated by commas. It returns the
 // time of that call, and the bytes in both directions.
 func overSlowLink(t *testing.T, s shape, targets []string, use func(addresses string)) (time.Duration, int) {
-	l := link{up: lane{shape: s}, down: lane{shape: s}}
+	l := newLink(s)
+	took := l.serve(t, targets, use)
+	return took, l.up.bytes + l.down.bytes
+}
+
+func newLink(s shape) *link { return &link{up: lane{shape: s}, down: lane{shape: s}} }
+
+// serve is overSlowLink for a link whose counters the caller reads afterward.
+func (l *link) serve(t *testing.T, targets []string, use func(addresses string)) time.Duration {
 	var listeners []net.Listener
 	var addresses []string
 	for _, target := range targets {
@@ -109,5 +133,5 @@ func overSlowLink(t *testing.T, s shape, targets []string, use func(addresses st
 		_ = listener.Close()
 	}
 	l.work.Wait()
-	return took, l.up.bytes + l.down.bytes
+	return took
 }
