@@ -2,11 +2,12 @@ package main
 
 import (
 	"bytes"
-	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -233,9 +234,10 @@ func (c *sweepCluster) runSweep(token string, row sweepRow, flags ...string) *sw
 		row.members /= 10
 	}
 	s := &sweep{sweepCluster: c, token: token, source: c.SharedDir(), bytes: row.members * row.bytes}
+	random := rand.NewChaCha8(sha256.Sum256([]byte(token))) // so that users have different results
 	for i := range row.members {
 		data := make([]byte, row.bytes)
-		_, _ = rand.Read(data) // never fails
+		_, _ = random.Read(data) // never fails
 		if row.bytes == oneLine {
 			data = fmt.Appendf(nil, "loss %x\n", data[:(oneLine-len("loss \n"))/2])
 			s.bytes = 0 // text may be compressed

@@ -38,3 +38,15 @@ func TestADeletionReachesEveryJobOfAnArrayAndEveryRank(t *testing.T) {
 	c.says(t, 125, []string{"on host box", "it is unreachable"}, "files", ranks, "--delete", "--as", "bob")
 	c.waitFiles(c.Agent, "j-*/model", 0)
 }
+
+func TestAPurgeOfAnArrayReportsTheMembersOfAnAbsentHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	array := c.submit("run", "-n", "--detach", "--sync", dirWith(t, "input", ""), "--results", "model", "--each", "seed=1-3", "--", "sh", "-c", "echo {seed} > model")
+	c.MustRC("wait", array)
+	c.waitFiles(c.Agent, "j-*/model", 3)
+	c.says(t, 0, []string{"job j-1 on host box", "job j-3 on host box", "deleted the code and the results of " + array}, "files", array, "--purge")
+	c.waitFiles(c.Agent, "j-*/model", 0)
+	c.PowerOff(c.Agent)
+	c.says(t, 125, []string{"job j-1, because it is unreachable", "job j-3, because it is unreachable"}, "files", array, "--purge")
+}
