@@ -65,6 +65,7 @@ type controller struct {
 	hanging, looks, views, muted, shown, beats int
 	polls                                      int  // number of reads of the device list
 	leaderless                                 bool // see the command leaderless of scripts
+	noGPU                                      bool // a job with the step nogpu was refused
 	admin                                      bool // the token is that of an administrator, and c1 is the only controller
 }
 
@@ -200,6 +201,7 @@ func (c *controller) submit(w http.ResponseWriter, r *http.Request) {
 		refuse(w, 400, "unknown_device", "there is no device no:such; look with: rc devices")
 		return
 	case strings.HasPrefix(req.Selector, describe.GPULabel) && step(req.Command, "nogpu") != nil:
+		c.noGPU = true
 		refuse(w, 400, failure.CodeNoMatch, "no registered device matches \"vram\"; see: rc devices")
 		return
 	case req.NoWait && (step(req.Command, "busy") != nil || req.Reason == "busy"):

@@ -126,6 +126,9 @@ func (c *controller) fixture(w http.ResponseWriter, r *http.Request) {
 		path += "?" + by
 	}
 	c.mu.Lock()
+	if c.noGPU && path == "/v1/explain" {
+		path += "?nogpu"
+	}
 	if c.leaderless && path == "/v1/status" {
 		path += "?leaderless"
 	}

@@ -26,6 +26,7 @@ var fixtures = map[string]string{
 "availability":{"box:gpu0":"busy","box:gpu1":"free"}}`,
 
 	// With a runtime; see explain.
+	"/v1/explain?nogpu": `{"selector":"vram","matching":[]}`,
 	"/v1/explain?long": `{"selector":"vram>=40G","matching":["box:gpu0","box:gpu1","box:gpu2","far:gpu0"],"free":["box:gpu1"],"queue_depth":2,
 "availability":{"box:gpu0":"busy","box:gpu1":"free","box:gpu2":"quarantined","far:gpu0":"undeclared"},
 "max_runtime_seconds":43200,"tolerating":["box:gpu0","box:gpu2","far:gpu0"],"more_devices":3,"devices":[
