@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -21,6 +22,9 @@ func (c *Client) ReadResults(ctx context.Context, in wire.ResultsPageRequest) (m
 		method: http.MethodPost, path: "/v1/results/read", in: in, requestID: NewRequestID(), retryTimeout: c.retryTimeout,
 		headers: c.downloads.AcceptIfSlow, maxUnpacked: wire.MaxPageBytes,
 	})
+	if outage, failed := errors.AsType[*OutageError](err); failed {
+		outage.RequestID, outage.Unknown = "", false // there is no outcome to check
+	}
 	if err != nil {
 		return nil, err
 	}

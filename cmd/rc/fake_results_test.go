@@ -58,6 +58,8 @@ func storedJobs(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		reply(w, 200, layer)
 	})
+	// An empty page leaves everything to the requests for a single job.
+	mux.HandleFunc("POST /v1/results/read", func(http.ResponseWriter, *http.Request) {})
 	for _, object := range [][]byte{list, manifest} {
 		mux.HandleFunc("GET /v1/jobs/{id}/results/{bundle}/"+bundle.SumOf(object).String(), func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", wire.ObjectMediaType)

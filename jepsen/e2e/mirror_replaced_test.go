@@ -79,9 +79,9 @@ func TestSweepsAndAdditionsAreNotRefused(t *testing.T) {
 	t.Parallel()
 	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
 	u.must(writeTrainer + "; rc run sh -c 'sh train.sh out/a 0; sh train.sh out/b 0; mkdir data; echo 1 >data/prepared.npy'")
-	id := u.finished("sh -c 'sh train.sh out/c 1; echo more >>out/a/train.log'")
+	id := u.finished("sh -c 'sh train.sh out/c 1; echo more >>out/a/train.log; " + longListing + "'")
 	u.says(0, "rc run true", "will not see the results of "+id)
-	// Listing the results again would start a transfer job, which takes a job number.
+	// Listing so many results again would start a transfer job, which takes a job number.
 	u.wants("a=$(rc hold --detach --ttl 1h --reason test); b=$(rc run --detach true); rc kill $b >&2; rc release $a >&2; echo $((${b#*-} - ${a#*-}))", "1")
 
 	// Each job of the loop finishes before the next one is submitted, and replaces an earlier model.

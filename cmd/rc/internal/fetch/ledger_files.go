@@ -184,7 +184,17 @@ func writeRecords(file string, all records) (written bool) {
 	return true
 }
 
+// expiredMark is an empty file in the cache whose time is that of the last expireCache.
+const expiredMark = "expired"
+
+// expireCache deletes old records from the cache, at most once a day. Each array member has a file
+// there, so examining them all would slow down every fetch after a large sweep.
 func (l ledgerFiles) expireCache() {
+	mark := filepath.Join(l.cache, expiredMark)
+	if info, err := os.Stat(mark); l.cache == "" || (err == nil && time.Since(info.ModTime()).Abs() < 24*time.Hour) {
+		return
+	}
+	_ = os.WriteFile(mark, nil, 0o600) // without it, the next fetch repeats the work
 	files, _ := os.ReadDir(l.cache)
 	for _, f := range files {
 		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > cacheRetention {

@@ -3,6 +3,7 @@ package files
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -205,6 +206,20 @@ func TestAPageExplainsMissingMembersWithoutLosingTheOthers(t *testing.T) {
 	}
 	if !slices.Equal(delivered, []string{"j-2"}) || len(s.requests) != 3 {
 		t.Errorf("delivered %q with %q, want j-2 with one page and one list of hosts", delivered, s.requests)
+	}
+}
+
+func TestAnOutageDuringAPageHasNoUnknownOutcome(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer server.Close()
+	c, err := client.New(client.Options{Controllers: []string{server.URL}, Token: "secret", RetryTimeout: 200 * time.Millisecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	_, err = Views(t.Context(), c, []string{"j-1"}, Query{})
+	if outage, failed := errors.AsType[*client.OutageError](err); !failed || outage.Unknown {
+		t.Errorf("got %v, want the outage of a read", err)
 	}
 }
 
