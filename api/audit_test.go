@@ -43,6 +43,7 @@ var audited = map[string]string{
 	"POST /v1/jobs/{id}/again":     "ann@box?|client||job.enqueue|j-3|accepted",
 	"POST /v1/arrays/{id}/again":   "- it is a submit, like the route above",
 	"POST /v1/jobs/{id}/kill":      "ann@box?|admin||job.kill|j-1|accepted",
+	"POST /v1/jobs:kill":           "ann@box?|admin||job.kill|j-1|accepted",
 	"POST /v1/jobs/{id}/files":     "ann@box?|admin||files.ready|j-1|no_files",
 	"POST /v1/jobs/{id}/extend":    "ann@box?|admin||lease.extend|j-1 max_runtime_s=900|not_extendable",
 	"POST /v1/jobs/{id}/requeue":   "- it needs feature level 3; see TestARequeuedJobKeepsItsIDAndShowsItsAttempts",

@@ -35,6 +35,7 @@ POST   /v1/jobs:batch                  ok     ok     role   role   role   role  
 POST   /v1/jobs:batch+inside           ok     owner  role   role   role   role   owner
 GET    /v1/jobs                        ok     ok     ok     role   role   role   ok
 GET    /v1/jobs/{id}                   ok     ok     ok     role   role   role   ok
+POST   /v1/jobs:kill                   ok     ok     role   role   role   role   ok
 POST   /v1/jobs/{id}/kill              ok     owner  role   role   role   role   ok
 POST   /v1/jobs/{id}/again             ok     owner  role   role   role   role   owner
 POST   /v1/arrays/{id}/again           ok     owner  role   role   role   role   owner

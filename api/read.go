@@ -236,6 +236,8 @@ func (v *view) candidates(prefix string) string {
 const (
 	defaultJobs = 20
 	maxJobs     = 200
+	// maxJoinedBytes is the size of a response above which it gets no further page.
+	maxJoinedBytes = 2 << 20
 
 	// recentJobs is the number of jobs in the description of a device.
 	recentJobs = 5
@@ -273,6 +275,26 @@ func (v *view) listJobs(r *http.Request, who Identity) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	query := queryOf(r)
+	pages := query.int("pages", 1, wire.MaxJoinedPages, 1)
+	if query.err != nil {
+		return nil, query.err
+	}
+	out := v.pageOfJobs(who, list, filter)
+	for last, bytes := out, 0; pages > 1 && last.NextCursor != ""; pages-- {
+		text, err := json.Marshal(last)
+		if bytes += len(text); err != nil || bytes > maxJoinedBytes {
+			break
+		}
+		list, _ = parseCursor(last.NextCursor) // it was just made
+		filter.Before = list.Before
+		last = v.pageOfJobs(who, list, filter)
+		out.Jobs, out.Arrays, out.NextCursor = append(out.Jobs, last.Jobs...), append(out.Arrays, last.Arrays...), last.NextCursor
+	}
+	return out, nil
+}
+
+func (v *view) pageOfJobs(who Identity, list cursor, filter fsm.JobFilter) wire.JobList {
 	rows := v.Jobs(filter)
 	out := wire.JobList{Jobs: v.shownJobs(who, rows), NextCursor: v.nextCursor(list, filter, rows)}
 	for i, j := range rows {
@@ -282,7 +304,7 @@ func (v *view) listJobs(r *http.Request, who Identity) (any, error) {
 			out.Arrays = append(out.Arrays, wire.ListedArray{Array: v.wireArray(a), StartedAt: optionalTime(a.First.StartedAtMS)})
 		}
 	}
-	return out, nil
+	return out
 }
 
 func (s *server) showJob(v *view, r *http.Request, who Identity) (any, error) {

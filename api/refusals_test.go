@@ -59,6 +59,7 @@ func sample(r route) (method, path, body string, headers []string) {
 		body = cmp.Or(map[string]string{
 			"POST /v1/jobs":               submitTrue,
 			"POST /v1/jobs:batch":         `{"jobs":[` + submitTrue + `]}`,
+			"POST /v1/jobs:kill":          `{"submitter":"ann@box","jobs":["j-1"]}`,
 			"POST /v1/arrays/{id}/again":  `{"job":{"submitter":"ann@box"}}`,
 			setServiceRoute:               `{"job":` + submitTrue + `}`,
 			changeServiceRoute:            `{"submitter":"ann@box","share":["bob"]}`,

@@ -86,7 +86,7 @@ var (
 
 // routes lists all routes.
 func (s *server) routes() []route {
-	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.resultsRoutes(), s.uploadRoutes(),
+	return slices.Concat(s.jobRoutes(), s.killPageRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.resultsRoutes(), s.uploadRoutes(),
 		s.servedRoutes(), s.releaseRoutes(), s.deleteResultsRoutes(), s.fetchedRoutes(), s.pageRoutes(), s.unfetchedRoutes(), s.volumeRoutes(), s.storageRoutes(), s.serviceRoutes(), s.fleetRoutes(), s.groupRoutes(), s.issuerRoutes(), s.signInRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
@@ -107,6 +107,7 @@ func (s *server) jobRoutes() []route {
 			summary: "List jobs, newest first.",
 			query: append([]parameter{
 				{"limit", "maximum number of jobs, 1 to 200 (default 20)", 0},
+				{"pages", "join up to this many pages, 1 (the default) to 10; a response with large jobs has fewer", 0},
 				{"device", "only jobs on this device or pinned to it", ""},
 				{"submitter", "only this submitter's jobs", ""},
 				{"name", "only jobs with exactly this name", ""},

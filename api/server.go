@@ -132,7 +132,7 @@ type server struct {
 
 	leaderWaiters *fair.Slots // one slot for each request that waits for a new leader
 
-	receiptPages, deletionPages proposalSlots
+	receiptPages, deletionPages, killPages proposalSlots
 
 	forecasts forecasts
 	readiness readiness
@@ -158,6 +158,7 @@ func newServer(config Config, backend Backend) *server {
 
 		receiptPages:  make(proposalSlots, maxProposingPages),
 		deletionPages: make(proposalSlots, maxProposingPages),
+		killPages:     make(proposalSlots, maxProposingPages),
 		leaderWaiters: fair.NewSlots(maxLeaderWaiters, config.MaxConnections/leaderWaiterShare),
 	}
 	s.openapiText = sync.OnceValue(s.encodeDocument)

@@ -281,7 +281,7 @@ func (c Cluster) CheckArrays(ctx context.Context, ids []string) error {
 
 // ViewsOfArray returns the jobs of an array in their order, without their places in the queue.
 func ViewsOfArray(ctx context.Context, c *client.Client, id string) (views []*wire.JobView, err error) {
-	err = c.EachJob(ctx, client.JobsOptions{Array: id, Limit: pageSize}, func(j *wire.Job) bool {
+	err = c.EachJob(ctx, client.JobsOptions{Array: id, Limit: pageSize, Pages: wire.MaxJoinedPages}, func(j *wire.Job) bool {
 		views = append(views, &wire.JobView{Job: *j})
 		return true
 	})

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,6 +134,9 @@ func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, 
 	}
 	slots := make(chan struct{}, parallelKills)
 	for _, step := range StopOrder(rows, ids) {
+		if outage == nil {
+			step, outage = c.killInPages(ctx, step, o, results)
+		}
 		var requests sync.WaitGroup
 		for _, id := range step {
 			slots <- struct{}{}
@@ -144,6 +148,29 @@ func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, 
 		requests.Wait()
 	}
 	return results
+}
+
+// killInPages kills many jobs with few requests, and adds their results. It returns the names that
+// need their own requests, and the error of an outage.
+func (c Cluster) killInPages(ctx context.Context, names []string, o client.KillOptions, results map[string]error) (rest []string, outage error) {
+	if len(names) <= parallelKills || slices.ContainsFunc(names, describe.IsArrayID) {
+		return names, nil
+	}
+	for len(names) > 0 && outage == nil {
+		page := names[:min(len(names), wire.MaxKillPage)]
+		refused, err := c.Client.KillPage(ctx, page, o)
+		if errors.Is(err, client.ErrUnknownRoute) || errors.Is(err, client.ErrForbidden) { // a job's token can only kill singly
+			break
+		}
+		for _, id := range page {
+			results[id] = cmp.Or(err, refused[id])
+		}
+		if errors.Is(err, client.ErrUnreachable) {
+			outage = err
+		}
+		names = names[len(page):]
+	}
+	return names, outage
 }
 
 // notStopped returns the error for a job that KillAll has skipped after an outage.

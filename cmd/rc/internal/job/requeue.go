@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
@@ -45,18 +46,28 @@ func (c Cluster) requeueArray(ctx context.Context, id, submitter string) (text s
 		return "", &failure.State{Exit: failure.ExitFailed, Code: codeNotRequeueable,
 			Text: fmt.Sprintf("array %s has already ended (%s); to run it as a new array, use: rc again %[1]s%[3]s", id, state, c.ResumeFlag(ctx, id))}
 	}
+	var mu sync.Mutex // guards stopped and first
 	stopped := 0
-	for _, member := range list.Members {
-		_, err := c.Client.Requeue(ctx, member.JobID, submitter)
-		if err == nil {
-			stopped++
-		} else if !failure.HasCode(err, codeNotRequeueable) {
-			first = err
-			break
-		} else if now, readErr := c.Client.Job(ctx, member.JobID); readErr != nil || !client.Terminal(now) {
-			first = cmp.Or(first, err)
+	// The requests use ctx, because each one that has begun must be counted.
+	err = ForEachAtOnce(ctx, len(list.Members), func(_ context.Context, i int) error {
+		member := list.Members[i].JobID
+		_, err := c.Client.Requeue(ctx, member, submitter)
+		if err != nil {
+			if !failure.HasCode(err, codeNotRequeueable) {
+				return err
+			}
+			if now, readErr := c.Client.Job(ctx, member); readErr == nil && client.Terminal(now) {
+				return nil
+			}
 		}
-	}
+		mu.Lock()
+		defer mu.Unlock()
+		if first = cmp.Or(first, err); err == nil {
+			stopped++
+		}
+		return nil
+	})
+	first = cmp.Or(err, first)
 	switch {
 	case stopped > 0:
 		text = fmt.Sprintf("stopping %s of array %s; each then returns to the queue", textfmt.Count(stopped, "job"), id)

@@ -11,13 +11,14 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
+	"rcd/model"
 	"rcd/wire"
 )
 
 // noText is what Slurm prints for a text that is not set.
 const noText = "(null)"
 
-// jobDetails is what lists of jobs do not contain, so that it costs a request for each job.
+// jobDetails is what rows and lists of members do not contain, so that it costs further requests.
 type jobDetails struct {
 	limit             time.Duration // 0: none
 	requeues, isBatch bool
@@ -30,16 +31,54 @@ type jobDetails struct {
 
 // addDetails completes records. A job that has just left the history gets no details.
 func addDetails(ctx context.Context, api *client.Client, records []jobRecord) error {
-	return forEachAtOnce(ctx, len(records), func(ctx context.Context, i int) error {
-		r := &records[i]
-		view, err := jobRef{number: r.number}.view(ctx, api)
-		if err == nil {
-			r.details = detailsOf(&view.Job, r)
-		} else if !errors.Is(err, errUnknownJob) {
-			return err
+	byArray := map[uint64][]*jobRecord{}
+	for i := range records {
+		byArray[records[i].array] = append(byArray[records[i].array], &records[i])
+	}
+	var requests []func(context.Context) error
+	for _, members := range byArray {
+		if isWorthListing(members) {
+			requests = append(requests, func(ctx context.Context) error { return addListedDetails(ctx, api, members) })
+			continue
 		}
-		return nil
-	})
+		for _, r := range members {
+			requests = append(requests, func(ctx context.Context) error { return r.addDetails(ctx, api) })
+		}
+	}
+	return job.ForEachAtOnce(ctx, len(requests), func(ctx context.Context, i int) error { return requests[i](ctx) })
+}
+
+func (r *jobRecord) addDetails(ctx context.Context, api *client.Client) error {
+	view, err := jobRef{number: r.number}.view(ctx, api)
+	if err == nil {
+		r.details = detailsOf(&view.Job, r)
+	} else if !errors.Is(err, errUnknownJob) {
+		return err
+	}
+	return nil
+}
+
+// isWorthListing reports whether some members of an array are so many that listing all its jobs is
+// faster than requesting each.
+func isWorthListing(members []*jobRecord) bool {
+	const jobsPerMember = 10 // limits the jobs that are downloaded in vain
+	size := members[0].arraySize
+	return size > 0 && len(members) > job.RequestsAtOnce && size <= jobsPerMember*len(members)
+}
+
+// addListedDetails completes the records of members of one array.
+func addListedDetails(ctx context.Context, api *client.Client, members []*jobRecord) error {
+	byID := map[string]*jobRecord{}
+	for _, r := range members {
+		byID[model.JobID(r.number)] = r
+	}
+	views, err := job.ViewsOfArray(ctx, api, model.ArrayID(members[0].array))
+	for _, view := range views {
+		if r := byID[view.Job.ID]; r != nil {
+			r.details = detailsOf(&view.Job, r)
+		}
+	}
+	return err
 }
 
 func detailsOf(j *wire.Job, r *jobRecord) jobDetails {

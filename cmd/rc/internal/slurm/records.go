@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/model"
 	"rcd/wire"
@@ -24,6 +24,7 @@ type jobRecord struct {
 	// array is 0 for a job that is no member of one. atOnce is the limit of the array; 0: none.
 	array, task uint64
 	atOnce      int
+	arraySize   int // 0: not known
 	// picked: an ID has named this member, and not its whole array.
 	picked bool
 	// folded are the task IDs of the pending members for which the record stands, such as "2-4%2".
@@ -170,6 +171,7 @@ func memberRecords(ctx context.Context, api *client.Client, ref jobRef) (records
 			r.reason = reasonLimit
 		}
 		r.array, r.task, r.atOnce, r.picked = ref.number, list.Array.TaskOf(m), list.Array.AtOnce, ref.tasks != nil
+		r.arraySize = list.Array.Size
 		records = append(records, r)
 	}
 	return records, nil
@@ -231,31 +233,12 @@ func jobOfRow(row *wire.JobRow) *wire.Job {
 // recordsOfEach returns the records of each ID, and none for an unknown one.
 func recordsOfEach(ctx context.Context, api *client.Client, refs []jobRef) ([][]jobRecord, error) {
 	found := make([][]jobRecord, len(refs))
-	return found, forEachAtOnce(ctx, len(refs), func(ctx context.Context, i int) (err error) {
+	return found, job.ForEachAtOnce(ctx, len(refs), func(ctx context.Context, i int) (err error) {
 		if found[i], err = jobRecords(ctx, api, refs[i]); errors.Is(err, errUnknownJob) {
 			return nil
 		}
 		return err
 	})
-}
-
-// forEachAtOnce calls request for 0 to n-1, several at a time. The first error ends the others, and is returned.
-func forEachAtOnce(ctx context.Context, n int, request func(ctx context.Context, i int) error) error {
-	const atOnce = 8 // hides the round trips, and leaves a controller time for other clients
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var workers sync.WaitGroup
-	for first := range min(n, atOnce) {
-		workers.Go(func() {
-			for i := first; i < n && ctx.Err() == nil; i += atOnce {
-				if err := request(ctx, i); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	workers.Wait()
-	return context.Cause(ctx)
 }
 
 // foldPending replaces the pending members of each array by one record, in the place of the first.

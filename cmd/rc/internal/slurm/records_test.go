@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
@@ -22,14 +23,28 @@ type sweepController struct {
 	requests, members atomic.Int32
 }
 
+// sweepJob returns a member, whose time limit in seconds is its number.
+func sweepJob(id string) wire.Job {
+	number, _ := model.ParseJobID(id)
+	return wire.Job{ID: id, Array: "a-10", State: "queued", MaxRuntimeSeconds: int64(number)}
+}
+
 func (c *sweepController) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.requests.Add(1)
 	w.Header().Set("Content-Type", "application/json")
-	if id, isJob := strings.CutPrefix(r.URL.Path, "/v1/jobs/"); isJob {
-		_ = json.NewEncoder(w).Encode(wire.JobView{Job: wire.Job{ID: id, Array: "a-10", State: "queued"}}) // the client reports a failure
+	if r.URL.Path == "/v1/jobs" {
+		var list wire.JobList
+		for n := range uint64(5000) {
+			list.Jobs = append(list.Jobs, sweepJob(model.JobID(5009-n)))
+		}
+		_ = json.NewEncoder(w).Encode(list)
 		return
 	}
-	list := wire.ArrayMembers{Array: wire.Array{ID: "a-10", Axes: []string{wire.TaskAxis}}}
+	if id, isJob := strings.CutPrefix(r.URL.Path, "/v1/jobs/"); isJob {
+		_ = json.NewEncoder(w).Encode(wire.JobView{Job: sweepJob(id)}) // the client reports a failure
+		return
+	}
+	list := wire.ArrayMembers{Array: wire.Array{ID: "a-10", Size: 5000, Axes: []string{wire.TaskAxis}}}
 	tasks, filters := typed.ParseSpans(r.URL.Query().Get("tasks"))
 	for i := range 5000 {
 		if !filters || c.ignoresTasks || tasks.Has(uint64(i+1)) {
@@ -80,5 +95,25 @@ func TestADependencyDownloadsOnlyItsMember(t *testing.T) {
 	ids, err := jobRef{number: 10, tasks: typed.Spans{{First: 17, Last: 17}}}.resolve(t.Context(), c.connect(t))
 	if strings.Join(ids, " ") != "j-26" || err != nil || c.members.Load() != 1 {
 		t.Errorf("got %q and %v from %d members, want j-26 from one", ids, err, c.members.Load())
+	}
+}
+
+func TestTheDetailsOfManyMembersComeFromAList(t *testing.T) {
+	for last, wantRequests := range map[uint64]int32{20: 20, 4000: 1} {
+		c := &sweepController{}
+		api := c.connect(t)
+		records, err := jobRecords(t.Context(), api, jobRef{number: 10, tasks: typed.Spans{{First: 1, Last: last}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.requests.Store(0)
+		if err := addDetails(t.Context(), api, records); err != nil || c.requests.Load() != wantRequests {
+			t.Errorf("%d members: %d requests and %v, want %d", last, c.requests.Load(), err, wantRequests)
+		}
+		for _, r := range records {
+			if r.details.limit != time.Duration(r.number)*time.Second {
+				t.Fatalf("job %d has the limit %v, want its own", r.number, r.details.limit)
+			}
+		}
 	}
 }

@@ -187,19 +187,14 @@ func (c *Call) requeueRef(ctx context.Context, ref jobRef) error {
 		}
 		return fmt.Errorf("job %s has ended; to run it as a new job, use: rc again %s%s", ref.text, id, cluster.ResumeFlag(ctx, id))
 	}
-	for _, r := range records {
-		if r.state != stateRunning { // a pending job keeps its place
-			continue
-		}
-		j, err := cluster.Client.Job(ctx, model.JobID(r.number))
-		if err == nil && !client.Terminal(j) {
-			err = requeueJob(ctx, cluster.Client, j, cluster.Config.Submitter)
-		}
-		if err != nil {
+	running := slices.DeleteFunc(records, func(r jobRecord) bool { return r.state != stateRunning }) // a pending job keeps its place
+	return job.ForEachAtOnce(ctx, len(running), func(ctx context.Context, i int) error {
+		j, err := cluster.Client.Job(ctx, model.JobID(running[i].number))
+		if err != nil || client.Terminal(j) {
 			return err
 		}
-	}
-	return nil
+		return requeueJob(ctx, cluster.Client, j, cluster.Config.Submitter)
+	})
 }
 
 // requeueOwnJob requeues the job in which the command runs, if the ID names it. It uses the token of the job,
