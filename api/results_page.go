@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -164,14 +165,15 @@ func (v *view) authorizePage(queries []wire.ResultsQuery, who Identity, by strin
 	answers = make([]wire.JobResults, len(queries))
 	for i, q := range queries {
 		answers[i].Job = q.Job
-		job, err := v.exactJob(q.Job)
-		if err == nil && !job.OwnedBy(who.Scope, by) {
-			err = notOwnerOfFiles(job, who, by)
-		}
-		if err == nil {
-			jobs = append(jobs, &pageJob{ResultsQuery: q, job: job, answer: &answers[i]})
-		} else if refused, ok := errors.AsType[*refusal](err); ok {
+		number, _ := model.ParseJobID(q.Job)
+		switch job := v.Job(number); {
+		case job == nil: // not exactJob, whose advice searches the whole history
+			answers[i].Refused = &wire.Error{Code: wire.CodeNotFound, Message: cmp.Or(v.GoneText(q.Job), "no such job "+q.Job+"; list jobs with rc jobs")}
+		case !job.OwnedBy(who.Scope, by):
+			refused := notOwnerOfFiles(job, who, by)
 			answers[i].Refused = &wire.Error{Code: refused.code, Message: refused.message}
+		default:
+			jobs = append(jobs, &pageJob{ResultsQuery: q, job: job, answer: &answers[i]})
 		}
 	}
 	return answers, jobs
