@@ -19,8 +19,8 @@ import (
 	"rcd/wire"
 )
 
-// A page answers only what is certain and cheap. For anything else it says nothing, and the client
-// starts a copy job, which has the time to list a large directory and explains every failure.
+// A page omits whatever is uncertain or slow to read. The client then starts a copy job, which has
+// time to list a large directory and can explain any failure.
 
 const (
 	// listingTime limits the listing of one directory. The leader gives up after 3 s of silence.
@@ -33,7 +33,7 @@ const (
 // follows symlinks, and writes nothing. host appears in messages, and retention in listings.
 func (d *Dirs) ReadPage(ctx context.Context, order wire.PageOrder, host string, retention time.Duration) iter.Seq[wire.DirectoryFiles] {
 	return func(yield func(wire.DirectoryFiles) bool) {
-		p := &page{dirs: d, cluster: d.Table().Cluster, host: host, retention: retention, room: wire.NewPageRoom(order.Room)}
+		p := &page{dirs: d, cluster: d.Table().Cluster, host: host, retention: retention, room: wire.NewPageRoom(order.Room), readAt: readAt}
 		p.tombstones = sync.OnceValue(func() map[uint64]tombstone {
 			numbers := map[uint64]bool{}
 			for _, q := range order.Directories {
@@ -62,6 +62,7 @@ type page struct {
 	retention  time.Duration
 	room       wire.PageRoom
 	tombstones func() map[uint64]tombstone
+	readAt     func(parent int, name string, buf []byte, offset int64) error // replaced in tests
 }
 
 func (p *page) answer(ctx context.Context, q wire.DirectoryQuery) (out wire.DirectoryFiles) {
@@ -85,8 +86,8 @@ func (p *page) answer(ctx context.Context, q wire.DirectoryQuery) (out wire.Dire
 			wanted = slices.Concat(wanted, p.chooseSmall(files))
 		}
 	}
-	out.Found.Files = readListedFiles(dir, wanted)
-	if !p.matches(dir, q) { // a pin does not keep a new job of this number from setting it aside
+	out.Found.Files = p.readListedFiles(dir, wanted)
+	if !p.matches(dir, q) { // despite the pin, a new job with this number may have set dir aside
 		return wire.DirectoryFiles{}
 	}
 	return out
@@ -117,7 +118,8 @@ func (p *page) matches(dir string, q wire.DirectoryQuery) bool {
 	return o.Cluster == p.cluster && o.Owner == q.Owner && o.runIn(dir).Lease == q.Lease
 }
 
-// list returns the listing of dir and its regular files, or nothing unless it is complete and short.
+// list returns the listing of dir and its regular files. It returns nil if the listing fails, takes
+// too long or exceeds wire.MaxPageListing.
 func (p *page) list(ctx context.Context, dir string) (listing []byte, files []wire.ListedFile) {
 	ctx, cancel := context.WithTimeout(ctx, listingTime)
 	defer cancel()
@@ -139,7 +141,7 @@ func (p *page) list(ctx context.Context, dir string) (listing []byte, files []wi
 	return out.Bytes(), files
 }
 
-// chooseSmall returns the files that accompany one job's listing, and takes their room.
+// chooseSmall selects the files to send with one job's listing, and reserves room for them.
 func (p *page) chooseSmall(files []wire.ListedFile) (small []wire.ListedFile) {
 	left := int64(wire.MaxSmallBytes)
 	for _, f := range files {
@@ -151,8 +153,8 @@ func (p *page) chooseSmall(files []wire.ListedFile) (small []wire.ListedFile) {
 	return small
 }
 
-// readListedFiles returns those of the files that the job's user can read, and that are as listed.
-func readListedFiles(dir string, files []wire.ListedFile) (read []wire.FileContents) {
+// readListedFiles reads files as the job's user, and omits those that readListed rejects.
+func (p *page) readListedFiles(dir string, files []wire.ListedFile) (read []wire.FileContents) {
 	if len(files) == 0 {
 		return nil
 	}
@@ -160,9 +162,9 @@ func readListedFiles(dir string, files []wire.ListedFile) (read []wire.FileConte
 	if err != nil {
 		return nil
 	}
-	_ = user.Do(func() error { // after an error, nothing is read
+	_ = user.Do(func() error { // if it cannot switch users, every file is omitted
 		for _, f := range files {
-			if data, ok := readListed(dir, f); ok {
+			if data, ok := p.readListed(dir, f); ok {
 				read = append(read, wire.FileContents{Path: f.Path, Data: data})
 			}
 		}
@@ -171,9 +173,9 @@ func readListedFiles(dir string, files []wire.ListedFile) (read []wire.FileConte
 	return read
 }
 
-// readListed reads a regular file that has the listed size and time, and does not change meanwhile.
-// The path comes from the client.
-func readListed(dir string, f wire.ListedFile) (data []byte, ok bool) {
+// readListed reads a regular file, provided that it has the listed size and modification time and
+// does not change during the read. The path is untrusted.
+func (p *page) readListed(dir string, f wire.ListedFile) (data []byte, ok bool) {
 	if slices.Contains(strings.Split(string(f.Path), "/"), "..") {
 		return nil, false
 	}
@@ -187,11 +189,16 @@ func readListed(dir string, f wire.ListedFile) (data []byte, ok bool) {
 	if unix.Fstatat(parent, name, &before, unix.AT_SYMLINK_NOFOLLOW) != nil || before.Mode&unix.S_IFMT != unix.S_IFREG {
 		return nil, false
 	}
+	// A hard link may lead to a file outside dir. A page reads with the permissions that the job had,
+	// while a copy job looks up those that its user has now.
+	if before.Nlink > 1 {
+		return nil, false
+	}
 	if before.Size != f.Size || before.Mtim.Nano() != f.Modified {
 		return nil, false
 	}
 	data = make([]byte, f.Size)
-	if readAt(parent, name, data, 0) != nil || unix.Fstatat(parent, name, &after, unix.AT_SYMLINK_NOFOLLOW) != nil {
+	if p.readAt(parent, name, data, 0) != nil || unix.Fstatat(parent, name, &after, unix.AT_SYMLINK_NOFOLLOW) != nil {
 		return nil, false
 	}
 	return data, stampOf(&before) == stampOf(&after)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -89,6 +90,41 @@ func TestAPageOmitsFilesThatChangedAfterTheListing(t *testing.T) {
 	q := h.filesOf(j, "grown", "rewritten", "gone", "same")
 	h.shell(j, "echo 2 >>grown; touch -r same grown; echo 2 >rewritten; rm gone")
 	h.wantAnswer(h.page(0, q)[0], "; same=1")
+}
+
+// answerDespite answers q, and calls change once, after the first file has been read.
+func (h *host) answerDespite(q wire.DirectoryQuery, change func()) wire.DirectoryFiles {
+	change = sync.OnceFunc(change)
+	p := &page{dirs: h.Dirs, cluster: "c", readAt: func(parent int, name string, buf []byte, offset int64) error {
+		defer change()
+		return readAt(parent, name, buf, offset)
+	}}
+	return p.answer(h.t.Context(), q)
+}
+
+func TestAPageOmitsAFileThatChangesDuringTheRead(t *testing.T) {
+	h := newHost(t, 1000)
+	j := h.ranFor(1, "echo 1 >rewritten; echo 1 >same; touch -d 2001-01-01 *")
+	h.wantAnswer(h.answerDespite(h.filesOf(j, "rewritten", "same"), func() { h.shell(j, "echo 2 >rewritten") }), "; same=1")
+}
+
+func TestAPageOmitsADirectoryThatIsSetAsideDuringTheRead(t *testing.T) {
+	h := newHost(t, 1000)
+	j := h.ranFor(1, "echo ann >a; echo ann >b; touch -d 2001-01-01 *")
+	h.wantAnswer(h.answerDespite(h.filesOf(j, "a", "b"), func() {
+		h.must(h.setAside(h.Path(j)))
+		h.submit(1, "echo bob >b; touch -d 2001-01-01 b")
+		h.Describe(j, "bob", nil, "")
+	}), "; ")
+}
+
+func TestAPageLeavesHardLinksToACopy(t *testing.T) {
+	h := newHost(t, 1000)
+	h.ranFor(2, "echo other >outside")
+	j := h.ranFor(1, "echo 1 >loss; ln ../j-2/outside link")
+	page := h.page(wire.MaxPageBytes, listingOf(1), h.filesOf(j, "link"))
+	h.wantAnswer(page[0], "link loss; loss=1")
+	h.wantAnswer(page[1], "; ")
 }
 
 func TestAPageReadsOnlyTheDirectoryOfTheOwnersAttempt(t *testing.T) {
