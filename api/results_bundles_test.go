@@ -36,6 +36,7 @@ type shelf struct {
 	err     error         // if not nil, every call returns it
 	behind  bool          // simulates uploads that have not reached a quorum
 	blocked chan struct{} // if not nil, object uploads block on this channel
+	onList  func()        // if not nil, it is called for each read of sampleList
 }
 
 func (s *shelf) set(change func()) {
@@ -109,6 +110,10 @@ func (n *node) BundleObject(_ context.Context, owner string, id, sum bundle.Sum)
 		return []byte(manifests[id.String()]), err
 	}
 	if sum == bundle.SumOf(sampleList) {
+		var onList func()
+		if n.cluster.shelf.set(func() { onList = n.cluster.shelf.onList }); onList != nil {
+			onList()
+		}
 		return sampleList, nil
 	}
 	if sum != sampleSum {

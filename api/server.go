@@ -133,6 +133,7 @@ type server struct {
 	leaderWaiters *fair.Slots // one slot for each request that waits for a new leader
 
 	receiptPages, deletionPages, killPages proposalSlots
+	comparisons                            chan struct{} // one slot for each call of storedMatchesReceipt that reads
 
 	forecasts forecasts
 	readiness readiness
@@ -159,6 +160,7 @@ func newServer(config Config, backend Backend) *server {
 		receiptPages:  make(proposalSlots, maxProposingPages),
 		deletionPages: make(proposalSlots, maxProposingPages),
 		killPages:     make(proposalSlots, maxProposingPages),
+		comparisons:   make(chan struct{}, maxComparisons),
 		leaderWaiters: fair.NewSlots(maxLeaderWaiters, config.MaxConnections/leaderWaiterShare),
 	}
 	s.openapiText = sync.OnceValue(s.encodeDocument)
