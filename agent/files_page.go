@@ -15,12 +15,12 @@ const (
 	// pageSilence is how long the leader may take to send an order, or to accept pagePiece bytes.
 	pageSilence = 30 * time.Second
 	pagePiece   = 128 << 10
-	// pageFlush is how long an answer may wait for later ones. The leader gives up after 3 s without any.
+	// pageFlush is how long answers are buffered. The leader gives up after 3 s of silence.
 	pageFlush = 100 * time.Millisecond
 )
 
 // servePage lists and reads the directories of a wire.PageOrder, which the leader has authorized.
-// After any failure it closes the stream, and the client uses copies for the unanswered jobs.
+// After any failure it closes the stream, and the client uses copy jobs for the unanswered jobs.
 func (a *agent) servePage(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	// The leader has the same limit, but it stops counting a page that hangs on this host's disk.

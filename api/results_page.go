@@ -90,8 +90,8 @@ func (s *server) buildPage(ctx context.Context, c *call) (reply, error) {
 	answers, jobs := v.authorizePage(in.Jobs, c.who, by)
 	s.recordRead(ctx, v, c.who, in.Fetch, by, jobs)
 
-	// The room that the named files leave is shared by the number of jobs. A page without any
-	// listing thus has all of it for objects.
+	// Divide the room left after the named files equally among the listings and the jobs that need
+	// stored objects. Each host, and the store, pools the shares of its jobs.
 	byHost, parts := v.pageHosts(jobs), int64(0)
 	var stored []*pageJob
 	for _, j := range jobs {
@@ -128,7 +128,7 @@ func (s *server) buildPage(ctx context.Context, c *call) (reply, error) {
 	return reply{status: http.StatusOK, raw: raw, contentType: wire.ObjectMediaType, index: v.Index(), leader: s.NodeID}, err
 }
 
-// checkPageRequest returns the total size of the files that a valid request names.
+// checkPageRequest validates a request, and returns the total size of the files that it names.
 func checkPageRequest(in *wire.ResultsPageRequest) (named int64, _ error) {
 	if in.Fetch == "" || len(in.Fetch) > wire.MaxFetchID {
 		return 0, badRequest("fetch has %d bytes; use a random ID of 1 to %d", len(in.Fetch), wire.MaxFetchID)
@@ -159,8 +159,8 @@ func checkPageRequest(in *wire.ResultsPageRequest) (named int64, _ error) {
 	return named, nil
 }
 
-// authorizePage returns an answer for each query, and the jobs that the caller owns. The other
-// answers are refusals. Administrators are not exempt.
+// authorizePage returns an answer for each query, and the jobs that the caller owns. It refuses all
+// other jobs, even to an administrator.
 func (v *view) authorizePage(queries []wire.ResultsQuery, who Identity, by string) (answers []wire.JobResults, jobs []*pageJob) {
 	answers = make([]wire.JobResults, len(queries))
 	for i, q := range queries {
@@ -179,13 +179,13 @@ func (v *view) authorizePage(queries []wire.ResultsQuery, who Identity, by strin
 	return answers, jobs
 }
 
-// storedVersions has the values of the version parameter of GET /v1/jobs/{id}/results.
+// storedVersions maps each stored version to the version parameter of GET /v1/jobs/{id}/results.
 var storedVersions = map[wire.StoredVersion]string{wire.StoredNamed: "", wire.StoredAll: "all", wire.StoredSaved: "saved"}
 
 // describePage adds the requested views and layers, until they exceed maxPageViews.
 func (s *server) describePage(ctx context.Context, v *view, who Identity, jobs []*pageJob) error {
 	room := wire.NewPageRoom(maxPageViews)
-	full := false // later jobs are not even encoded, because each could be large
+	full := false // once set, the remaining jobs are skipped, because encoding them is costly
 	for _, j := range jobs {
 		if j.View && !full {
 			shown, err := json.Marshal(s.jobView(ctx, v, j.job, who))

@@ -31,7 +31,7 @@ func (s *server) recordRead(ctx context.Context, v *view, who Identity, fetch, b
 	slices.Sort(b.Jobs)
 	slices.Sort(b.Arrays)
 	b.Jobs, b.Arrays = slices.Compact(b.Jobs), slices.Compact(b.Arrays)
-	// The ID covers the jobs, so that a repeated fetch ID cannot hide the reading of other jobs.
+	// The ID covers the jobs, so that reusing a fetch ID cannot hide reads of other jobs.
 	id := fmt.Sprintf("read %q %q %s", fetch, by, readTargets(b))
 	ctx = progress.Unobserved(context.WithoutCancel(ctx))
 	s.Reads.records.DoChan(who.Scope+" "+id, func() (any, error) {

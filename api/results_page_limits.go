@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// sharedPages is the limit for package fair, which adds a reserve up to wire.MaxPages.
+	// sharedPages is the limit for fair.Admits, whose reserve raises it to wire.MaxPages.
 	sharedPages = wire.MaxPages - wire.MaxUserPages
 	// pageWait is how long a request waits for a slot. It leaves a forwarded request time to run.
 	pageWait = 3 * time.Second
@@ -21,8 +21,8 @@ const (
 var errTooManyPages = refuse(wire.CodeOverloaded, "the controller is already sending as many results as it can; try again in a few seconds")
 
 // pageSlots limits the pages of results that are in a controller's memory. Unlike fair.Slots, it
-// lets a request wait: a client sends its next request before the last one has freed its slot. The
-// zero value is ready for concurrent use.
+// lets a request wait: a client's next request can arrive before its previous one has freed its
+// slot. The zero value is ready for concurrent use.
 type pageSlots struct {
 	mu     sync.Mutex // guards the fields below
 	total  int64

@@ -17,7 +17,8 @@ import (
 // The sources of a page of results are the hosts and the controllers' store. A source that fails
 // leaves its answers empty, and the client finds the reason with the requests for a single job.
 
-// pageHosts groups the jobs that a host can answer by that host. It answers the others itself.
+// pageHosts groups jobs by the host to ask. Jobs for which no host can be asked get an empty answer
+// or a refusal.
 func (v *view) pageHosts(jobs []*pageJob) map[string][]*pageJob {
 	byHost, servesPages := map[string][]*pageJob{}, map[string]bool{}
 	for _, j := range jobs {
@@ -59,10 +60,10 @@ func countListings(jobs []*pageJob) (n int64) {
 	return n
 }
 
-// maxDirectoryOverhead exceeds what a wire.DirectoryFiles has besides its listing and files.
+// maxDirectoryOverhead bounds the size of a wire.DirectoryFiles without its listing and files.
 const maxDirectoryOverhead = 1 << 10
 
-// askHost fills in what one host has of its jobs. room limits the listings and small files.
+// askHost fills in one host's answers for its jobs. room limits the listings and small files.
 func (s *server) askHost(ctx context.Context, host string, jobs []*pageJob, room int64) {
 	order, limit := wire.PageOrder{Room: room}, room
 	for _, j := range jobs {
@@ -95,14 +96,14 @@ func (s *server) askHost(ctx context.Context, host string, jobs []*pageJob, room
 			s.Logger.Debug("a host has not finished a page of results", "host", host, "job", j.job.Number, "err", err)
 			return
 		}
-		answer.Found.Refused = nil // only the lease table refuses
+		answer.Found.Refused = nil // refusals must come from the lease table
 		*j.answer.Host, j.hostFull = answer.Found, answer.Full
 	}
 }
 
 // addStoredObjects adds the objects of each job's layer, and the named ones, up to size bytes.
 func (s *server) addStoredObjects(ctx context.Context, v *view, who Identity, jobs []*pageJob, size int64) {
-	// A missing object is searched on the other controllers, which may be silent.
+	// The store requests a missing object from the other controllers, which may not respond.
 	ctx, cancel := progress.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 	room := wire.NewPageRoom(size)

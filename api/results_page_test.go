@@ -121,9 +121,17 @@ func TestAPageHasOnlyTheCallersJobs(t *testing.T) {
 		wantSame(t, n.listed(adminToken, "j-1"), []string{"not_job_owner"})
 		other := n.readPage("rc_ann", "f", wire.ResultsQuery{Job: "j-3", View: true, List: true, Stored: wire.StoredAll, Small: true})[0]
 		wantSame(t, other, wire.JobResults{Job: "j-3", Refused: other.Refused})
+	})
+}
 
+func TestAPageIsRefusedToAJobsToken(t *testing.T) {
+	withPages(t, func(t *testing.T, c *cluster, n *node) {
 		n.submitAs("rc_ann", submitResults)
-		n.refuses(wire.CodeForbidden, "POST", pagePath, c.startWithToken(4), pageBody("f", listings("j-4")...))
+		token := c.startWithToken(3)
+		for _, via := range []*node{n, c.nodes["c1"]} {
+			via.wants(200, "GET", "/v1/jobs/j-3", token, "")
+			via.refuses(wire.CodeForbidden, "POST", pagePath, token, pageBody("f", listings("j-1", "j-3")...))
+		}
 	})
 }
 

@@ -94,17 +94,17 @@ type JobResults struct {
 	// Objects contains uncompressed objects by their SHA-256 in hex, which the client must verify.
 	// It lacks those that are lost or did not fit.
 	Objects map[string][]byte `cbor:"6,keyasint,omitempty"`
-	// Full means that the page had no room or time for something other than the contents of Small. A page
-	// with fewer jobs may have it.
+	// Full means that part of the answer was omitted for lack of room or time, so a request with fewer
+	// jobs may succeed. Omitting the contents that Small adds does not set it.
 	Full bool `cbor:"7,keyasint,omitempty"`
 }
 
-// HostFiles is what a host has of a job. The zero value means that only a transfer job can tell:
+// HostFiles is a host's answer about a job. The zero value means that a transfer job is needed:
 // for example, the job has not finished, its listing is too long, or the agent is too old.
 type HostFiles struct {
 	// Listing is in the format of package resultlist. It is complete and has no failure.
 	Listing []byte `cbor:"1,keyasint,omitempty"`
-	// Files lacks the files that have changed, cannot be read, or did not fit.
+	// Files omits the files that have changed, cannot be read, have several hard links or did not fit.
 	Files []FileContents `cbor:"2,keyasint,omitempty"`
 	// Deleted is set if the host no longer has the directory. It is the message of the error that
 	// matches filecopy.ErrDeleted in a transfer.
@@ -119,8 +119,8 @@ type FileContents struct {
 	Data []byte `cbor:"2,keyasint,omitempty"`
 }
 
-// MaxJobResults limits an encoded JobResults, and also a whole response. Besides MaxPageBytes, that
-// has views, layers and the names from the request.
+// MaxJobResults limits an encoded JobResults, and also a whole response. It allows for views,
+// layers and the names from the request, in addition to MaxPageBytes.
 const MaxJobResults = 2 * MaxPageBytes
 
 // PageOrder is one host's share of a page. It follows a StreamOpen with Page as a message of
@@ -155,8 +155,8 @@ type DirectoryFiles struct {
 // PageRoom is the space that is left in a part of a page.
 type PageRoom struct{ left, reserved int64 }
 
-// NewPageRoom returns a room of size bytes. Half of it is closed to the contents of
-// ResultsQuery.Small, so that those of the first jobs do not displace the listings of the last.
+// NewPageRoom returns a room of size bytes. TakeSmall cannot use the last half, so that the small
+// files of the first jobs do not displace the listings of later ones.
 func NewPageRoom(size int64) PageRoom { return PageRoom{left: size, reserved: size / 2} }
 
 // Take uses size bytes, and reports whether they were left.
@@ -173,6 +173,6 @@ func (r *PageRoom) take(size, leave int64) bool {
 	return true
 }
 
-// PageOverhead exceeds the bytes that encoding adds to each file or object in a page, including an
+// PageOverhead bounds the bytes that encoding adds to each file or object in a page, including an
 // object's hash.
 const PageOverhead = 80
