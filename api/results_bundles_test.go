@@ -111,7 +111,8 @@ func (n *node) BundleObject(_ context.Context, owner string, id, sum bundle.Sum)
 	}
 	if sum == bundle.SumOf(sampleList) {
 		var onList func()
-		if n.cluster.shelf.set(func() { onList = n.cluster.shelf.onList }); onList != nil {
+		n.cluster.shelf.set(func() { onList = n.cluster.shelf.onList })
+		if onList != nil {
 			onList()
 		}
 		return sampleList, nil

@@ -337,7 +337,8 @@ func TestAUsersPagesWaitForEachOtherButNotForThoseOfOthers(t *testing.T) {
 		total := hold("ann") + wire.MaxUserPages - 1
 		for i := range wire.MaxPages {
 			held := hold(fmt.Sprint("user", i))
-			if total += held; i < 4 && held == 0 {
+			total += held
+			if i < 4 && held == 0 {
 				t.Errorf("user %d has no slot", i+2)
 			}
 		}
