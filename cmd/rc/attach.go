@@ -314,7 +314,6 @@ func (v *logsCmd) options(a *app) client.LogsOptions {
 	onTerminal := term.OnTerminal(a.stdout)
 	o.Compact = v.Compact || onTerminal && v.Tail != nil && !a.given("compact")
 	o.SeparateStreams = onTerminal || o.Compact // else the next state of a bar would replace a line of stdout
-	o.SkipRedrawn = v.Tail != nil && !a.given("compact")
 	if v.Timestamps {
 		o.Zone = time.Local
 	}
