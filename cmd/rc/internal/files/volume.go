@@ -155,8 +155,8 @@ func (v *Volume) Close() {
 	clear(v.open)
 }
 
-// volumeListings has a listing of a volume for each host, with the paths of all of an array's members.
-// It is closed, so it cannot be pulled from.
+// volumeListings maps the ID of an array member to a listing that it shares with the other members on
+// its host. The listings are closed, so Pull cannot use them.
 type volumeListings map[string]*Volume
 
 // volumeRequests returns what to ask each host in order to list a job's path inside a volume.
@@ -177,13 +177,14 @@ func volumeRequests(ctx context.Context, view *wire.JobView, name string, locate
 // prefetchVolumes lists the members' paths with one transfer job for each host, if q.Path is in a
 // volume. The members of an array have the same volumes.
 func (r *reader) prefetchVolumes(ctx context.Context, views []*wire.JobView, q Query) {
-	byHost := map[string]*VolumeRequest{}
+	byHost, membersOn := map[string]*VolumeRequest{}, map[string][]string{}
 	for _, view := range views {
-		if _, inVolume := view.Job.Volumes.At(q.Path); !inVolume || q.Saved || checkJob(&view.Job) != nil {
+		if _, inVolume := view.Job.Volumes.At(q.Path); !inVolume || q.Saved || view.Job.Hosts > 1 || checkJob(&view.Job) != nil {
 			continue
 		}
 		requests, _ := volumeRequests(ctx, view, q.Path, q.LocateVolume) // addVolume reports the error
 		for host, request := range requests {
+			membersOn[host] = append(membersOn[host], view.Job.ID)
 			if all := byHost[host]; all == nil {
 				byHost[host] = request
 			} else if !bytes.Equal(all.Named[0], request.Named[0]) { // only an output volume has a directory for each member
@@ -197,32 +198,33 @@ func (r *reader) prefetchVolumes(ctx context.Context, views []*wire.JobView, q Q
 		v := OpenVolume(ctx, r.Client, volume, map[string]*VolumeRequest{host: request}, client.CopyOptions{})
 		v.Close()
 		slices.SortFunc(v.Files, func(a, b File) int { return bundle.ComparePaths([]byte(a.Path), []byte(b.Path)) })
-		if v.Unread == 0 { // otherwise, each member must find out whether the unread paths are its own
-			r.volumes[host] = v
+		// Any other failure may concern only some of the paths, so each member then lists its own.
+		failsAll := failure.HasCode(v.Err, codeHostSilent) || errors.Is(v.Err, filecopy.ErrNotFound)
+		if failsAll || v.Err == nil && v.Unread == 0 {
+			for _, id := range membersOn[host] {
+				r.volumes[id] = v
+			}
 		}
 	}
 }
 
-// partAt returns a listing of top, as OpenVolume would for the requests of a job on one host. It returns
-// nil if the job is not among those that prefetchVolumes has listed.
-func (r *reader) partAt(top string, view *wire.JobView, requests map[string]*VolumeRequest) *Volume {
-	for host, request := range requests {
-		all := r.volumes[host]
-		if all == nil || len(requests) > 1 || r.job(view.Job.ID).view == nil {
+// partAt returns the files below top from the listing that prefetchVolumes made for a job. It returns nil
+// if there is no such listing.
+func (r *reader) partAt(top string, view *wire.JobView) *Volume {
+	all := r.volumes[view.Job.ID]
+	if all == nil {
+		return nil
+	}
+	part := &Volume{Volume: all.Volume, Err: all.Err}
+	first, _ := slices.BinarySearchFunc(all.Files, []byte(top), func(f File, top []byte) int { return bundle.ComparePaths([]byte(f.Path), top) })
+	for _, f := range all.Files[first:] {
+		if !bundle.Within(f.Path, top) {
 			break
 		}
-		part := &Volume{Volume: all.Volume, Err: all.Err}
-		first, _ := slices.BinarySearchFunc(all.Files, []byte(top), func(f File, top []byte) int { return bundle.ComparePaths([]byte(f.Path), top) })
-		for _, f := range all.Files[first:] {
-			if !bundle.Within(f.Path, top) {
-				break
-			}
-			f.rank = request.Rank
-			part.Files = append(part.Files, f)
-		}
-		return part
+		f.rank = &view.Job
+		part.Files = append(part.Files, f)
 	}
-	return nil
+	return part
 }
 
 // addVolume adds the current files at l.path, which must be inside a volume. It reports their paths
@@ -230,12 +232,12 @@ func (r *reader) partAt(top string, view *wire.JobView, requests map[string]*Vol
 func (l *List) addVolume(ctx context.Context, c *reader, view *wire.JobView) error {
 	volume, _ := l.job.Volumes.At(l.path)
 	top := path.Join(volume.Path, stored.InVolume(l.job, volume, l.path))
-	requests, err := volumeRequests(ctx, view, l.path, l.locateVolume)
-	if err != nil {
-		return err
-	}
-	v := c.partAt(top, view, requests)
+	v := c.partAt(top, view)
 	if v == nil {
+		requests, err := volumeRequests(ctx, view, l.path, l.locateVolume)
+		if err != nil {
+			return err
+		}
 		v = OpenVolume(ctx, c.Client, volume, requests, client.CopyOptions{})
 		defer v.Close()
 	}
