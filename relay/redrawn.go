@@ -13,9 +13,9 @@ const minSkipped = 1 << 10
 // Redrawn reports whether the gap stands for data that SkipRedrawn has omitted, which is not missing.
 func (g Gap) Redrawn() bool { return g.Cause == wire.GapRedrawn }
 
-// SkipRedrawn returns a source that has a Redrawn gap in place of each long run of states of a
-// progress bar that later states replace. It reads ahead, so source must not follow a job. source
-// may stall at the offset available, so everything before that is returned without reading on.
+// SkipRedrawn returns a source that replaces each long run of overwritten progress bar states with a
+// Redrawn gap. It reads ahead, so source must not follow a running job. Because source may stall at
+// the offset available, all records before that offset are returned without reading past it.
 func SkipRedrawn(source Source, available int64) Source {
 	return &skipper{source: source, available: available}
 }
@@ -24,7 +24,7 @@ type skipper struct {
 	source    Source
 	available int64
 
-	// These three are in the order of their offsets.
+	// The pending output, in ascending order of offset.
 	ready   []Record
 	skipped Gap  // may still grow; empty if there is none
 	joined  Data // not examined yet

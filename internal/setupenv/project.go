@@ -38,8 +38,8 @@ func anyEntry(string, fs.FileInfo) bool { return true }
 // to start.
 var launcherSettings = []string{".*", "*.toml", "*/*.toml", ".config/*/*.toml"}
 
-// readable selects the entries that the build can read. Commands and installers can read any. A
-// build without them only starts Python.
+// readable selects the entries that the build might read. Commands and installers might read anything.
+// Without them, the build only starts Python, which needs just the launcherSettings.
 func (w *builder) readable() entryFilter {
 	if w.installs() || w.needsUV() {
 		return anyEntry

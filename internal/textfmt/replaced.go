@@ -11,7 +11,7 @@ import (
 func Replaced(output []byte) iter.Seq2[int, int] {
 	return func(yield func(from, to int) bool) {
 		var last drawing
-		from, lastAt := 0, 0 // the current range is from from to lastAt
+		from, lastAt := 0, 0 // the current range is [from, lastAt)
 		for at := nextDrawing(output, 0); at < len(output); {
 			end := nextDrawing(output, len(output)-len(bytes.TrimLeft(output[at:], "\r")))
 			next := parseDrawing(output[at:end])

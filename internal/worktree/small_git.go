@@ -33,8 +33,8 @@ const (
 type smallGit struct {
 	ctx     context.Context
 	tree    *Tree
-	top     string            // root of the real repository
-	temp    string            // scratch directory
+	top     string // root of the real repository
+	temp    string // scratch directory
 	own     ownGit
 	files   map[string][]byte // generated files, by path relative to .git
 	objects []string

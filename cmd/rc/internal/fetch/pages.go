@@ -21,8 +21,8 @@ const (
 	// pagedDir is their directory in the stage. It is flat, which saves creating and removing a
 	// directory for each array member, and no two of its names can collide on any file system.
 	pagedDir = "paged"
-	// maxResent is the size above which a file is left to a transfer job if an earlier version or an
-	// interrupted transfer is here. A transfer does not send that data again.
+	// maxResent is the largest file that a page downloads if an earlier version or a partial download
+	// exists locally. Larger ones use a transfer job, which sends only the missing data.
 	maxResent = 1 << 20
 )
 

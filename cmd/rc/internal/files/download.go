@@ -15,8 +15,8 @@ const (
 	// maxPagedBytes is the most that pages carry for one job. For more, a transfer job is worth its
 	// round trips, because it streams, compresses, and resumes within a file.
 	maxPagedBytes = wire.MaxPageBytes / 2
-	// pageBytes is the size at which a page takes no further job. With wire.MaxUserPages at a time,
-	// it is enough for a gigabit link with a round trip of 60 ms.
+	// pageBytes limits a page that has several jobs. wire.MaxUserPages concurrent pages of this size
+	// fill a gigabit link with a round trip of 60 ms.
 	pageBytes = 2 << 20
 
 	// A request may have maxRequest bytes, of which each name takes nameOverhead besides its path.
@@ -55,8 +55,8 @@ func Download(ctx context.Context, wanted []File, deliver func(i int, data []byt
 	return requests.Wait()
 }
 
-// sharesOf groups the files by job, with a query for the contents that have not arrived yet. The query
-// of a job with too much of those is empty.
+// sharesOf groups the files by job, with a query for the contents that have not arrived yet. If those
+// are too large for a page, the job's query is empty.
 func (r *reader) sharesOf(wanted []File) (shares []*share) {
 	type jobObject struct {
 		job string

@@ -98,7 +98,7 @@ type Place struct {
 	rank      *wire.Job       // set if Host is not empty
 	transfers *Transfers      // see Query.Transfers
 	attempt   uint32          // the job attempt that the file comes from
-	reader    *reader         // it has listed the file; nil in a Volume
+	reader    *reader         // the reader that listed the file; nil in a Volume
 }
 
 // add appends an entry unless it is outside the requested paths.
@@ -160,7 +160,7 @@ type Query struct {
 	Contents bool
 	// FetchID is a random ID for queries that share an entry in the audit log. The default is a new one.
 	FetchID string
-	// Members, if not nil, is the array as the caller has just read it.
+	// Members, if not nil, saves OfArray a request. The caller must have just read it.
 	Members *wire.ArrayMembers
 }
 

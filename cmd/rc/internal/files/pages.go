@@ -19,8 +19,9 @@ import (
 	"rcd/wire"
 )
 
-// This file requests in pages what the rest of the package asks about one job at a time. A page
-// decides nothing: whatever it lacks is requested for that job alone, which also explains any error.
+// This file prefetches, in pages, the answers that the rest of the package requests one job at a time.
+// Pages are only a cache: anything that they lack is requested for that job alone, and that request
+// reports any error.
 
 // maxPrefetched is how many bytes a reader may hold before it stops asking for the contents of small
 // files along with the listings. Download requests the remaining files.
@@ -45,7 +46,7 @@ type reader struct {
 	volumes volumeListings
 }
 
-// prefetched is what pages have said about a job or a rank.
+// prefetched holds the answers from pages for one job or rank.
 type prefetched struct {
 	view   *wire.JobView
 	host   *wire.HostFiles // nil until the host is asked; its Files are moved to files
@@ -182,8 +183,8 @@ func (r *reader) nextQueries(view *wire.JobView, q Query) (queries []wire.Result
 	return queries
 }
 
-// prefetch sends the queries in pages and keeps the answers. Those that found no room are sent again
-// in shorter pages.
+// prefetch sends the queries in pages and keeps the answers. If an answer does not fit in its page,
+// the query is sent again in a shorter one.
 func (r *reader) prefetch(ctx context.Context, queries []wire.ResultsQuery) error {
 	for size := wire.MaxPageJobs; len(queries) > 0 && size > 0; {
 		var again []wire.ResultsQuery
@@ -279,7 +280,7 @@ func (e deletedError) Error() string { return string(e) }
 func (deletedError) Unwrap() []error { return []error{filecopy.ErrDeleted, filecopy.ErrNotFound} }
 
 // whyUnlisted returns the error with which a transfer job would fail to list a rank, or nil if the
-// page does not tell.
+// page reports none.
 func whyUnlisted(host *wire.HostFiles) error {
 	switch {
 	case host.Deleted != "":
@@ -290,7 +291,7 @@ func whyUnlisted(host *wire.HostFiles) error {
 	return nil
 }
 
-// JobView is like the method of the client, as are those below.
+// JobView and the methods below override those of the client to use prefetched answers.
 func (r *reader) JobView(ctx context.Context, id string) (*wire.JobView, error) {
 	if view := r.job(id).view; view != nil {
 		return view, nil
@@ -324,7 +325,7 @@ func (r *reader) ResultsObject(ctx context.Context, id string, part model.LayerP
 	return r.Client.ResultsObject(ctx, id, part, sum)
 }
 
-// Hosts keeps the first answer, because every member on an absent host asks.
+// Hosts caches its first result, because it is called for every member on an absent host.
 func (r *reader) Hosts(ctx context.Context) ([]wire.Host, error) {
 	r.askHosts.Do(func() { r.hosts, r.hostsErr = r.Client.Hosts(ctx) })
 	return r.hosts, r.hostsErr

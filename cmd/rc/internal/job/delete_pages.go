@@ -20,10 +20,10 @@ const (
 	inUseTries  = 20
 )
 
-// Deleting means that a host needs some time to delete the directories of a job, and of More others.
+// Deleting means that a host needs some time to delete job directories.
 type Deleting struct {
 	JobID, Host string
-	More        int
+	More        int // the number of jobs besides JobID
 }
 
 func (e Deleting) String() string {
