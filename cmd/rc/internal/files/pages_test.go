@@ -88,7 +88,7 @@ func (s *sweep) answer(q wire.ResultsQuery) wire.JobResults {
 		_ = resultlist.Write(&list, func(yield func(bundle.Entry, error) bool) { yield(entry, nil) }, 0)
 		a.Host.Listing = list.Bytes()
 	}
-	if q.List && small || len(q.Files) > 0 {
+	if (q.List && small) || len(q.Files) > 0 {
 		a.Host.Files = []wire.FileContents{{Path: entry.Path, Data: data}}
 	}
 	add := func(object []byte, sends bool) bundle.Ref {
@@ -99,7 +99,7 @@ func (s *sweep) answer(q wire.ResultsQuery) wire.JobResults {
 	}
 	manifest := bundle.Manifest{Lists: []bundle.Ref{add(bundle.EncodeList([]bundle.Entry{entry}), q.Stored != "")}}
 	for object := range slices.Chunk(data, bundle.MaxObject) {
-		manifest.Data = append(manifest.Data, add(object, q.Stored != "" && small || len(q.Objects) > 0))
+		manifest.Data = append(manifest.Data, add(object, (q.Stored != "" && small) || len(q.Objects) > 0))
 	}
 	if q.Stored != "" {
 		a.Layer = &model.Layer{Parts: []model.LayerPart{{Job: q.Job, Bundle: add(manifest.Encode(), true).Sum.String()}}}

@@ -200,7 +200,7 @@ func (r *reader) prefetchVolumes(ctx context.Context, views []*wire.JobView, q Q
 		slices.SortFunc(v.Files, func(a, b File) int { return bundle.ComparePaths([]byte(a.Path), []byte(b.Path)) })
 		// Any other failure may concern only some of the paths, so each member then lists its own.
 		failsAll := failure.HasCode(v.Err, codeHostSilent) || errors.Is(v.Err, filecopy.ErrNotFound)
-		if failsAll || v.Err == nil && v.Unread == 0 {
+		if failsAll || (v.Err == nil && v.Unread == 0) {
 			for _, id := range membersOn[host] {
 				r.volumes[id] = v
 			}
