@@ -22,8 +22,15 @@ func (s *server) killPage(ctx context.Context, c *call, in wire.KillPage) (any, 
 	if len(in.Jobs) > wire.MaxKillPage {
 		return nil, badRequest("the request has %d jobs; send at most %d at once", len(in.Jobs), wire.MaxKillPage)
 	}
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
 	calls := make([]call, len(in.Jobs))
 	errs, err := s.killPages.proposeEach(ctx, len(in.Jobs), func(i int) error {
+		if _, err := v.jobOfPage(in.Jobs[i]); err != nil {
+			return err
+		}
 		calls[i] = *c
 		calls[i].target, calls[i].key = in.Jobs[i], c.key+"/"+in.Jobs[i]
 		_, err := s.kill(ctx, &calls[i], in.KillRequest)

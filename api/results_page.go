@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -165,13 +164,12 @@ func (v *view) authorizePage(queries []wire.ResultsQuery, who Identity, by strin
 	answers = make([]wire.JobResults, len(queries))
 	for i, q := range queries {
 		answers[i].Job = q.Job
-		number, _ := model.ParseJobID(q.Job)
-		switch job := v.Job(number); {
-		case job == nil: // not exactJob, whose advice searches the whole history
-			answers[i].Refused = &wire.Error{Code: wire.CodeNotFound, Message: cmp.Or(v.GoneText(q.Job), "no such job "+q.Job+"; list jobs with rc jobs")}
+		job, err := v.jobOfPage(q.Job)
+		switch {
+		case err != nil:
+			answers[i].Refused = refusalOfJob(err)
 		case !job.OwnedBy(who.Scope, by):
-			refused := notOwnerOfFiles(job, who, by)
-			answers[i].Refused = &wire.Error{Code: refused.code, Message: refused.message}
+			answers[i].Refused = refusalOfJob(notOwnerOfFiles(job, who, by))
 		default:
 			jobs = append(jobs, &pageJob{ResultsQuery: q, job: job, answer: &answers[i]})
 		}

@@ -1,12 +1,15 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
 
 	"rcd/internal/progress"
+	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
 )
@@ -14,8 +17,8 @@ import (
 // A request for a page of jobs proposes one command for each job. It proposes them concurrently, so
 // that they share a few Raft log entries.
 
-// maxProposingPages limits the pages of one kind that propose at once. Receipts and deletions
-// together then fill less than 60% of the leader's queue of 8,192 commands, so that kills still fit.
+// maxProposingPages limits the pages of one kind that propose at once. Receipts, deletions and kills
+// together then fill less than 75% of the leader's queue of 8,192 commands.
 const maxProposingPages = 3
 
 // proposalSlots has one slot for each page that is proposing.
@@ -40,6 +43,15 @@ func (slots proposalSlots) proposeEach(ctx context.Context, n int, propose func(
 	}
 	proposals.Wait()
 	return errs, nil
+}
+
+// jobOfPage is exactJob without the advice for an unknown ID, which searches the whole history.
+func (v *view) jobOfPage(id string) (*model.Job, error) {
+	number, _ := model.ParseJobID(id)
+	if job := v.Job(number); job != nil {
+		return job, nil
+	}
+	return nil, refuse(wire.CodeNotFound, "%s", cmp.Or(v.GoneText(id), fmt.Sprintf("no such job %.40q; list jobs with rc jobs", id)))
 }
 
 // refusalOfJob returns err if it concerns only one job of a page, and a retry would not help.
