@@ -127,10 +127,11 @@ func deleteInPages[T any](ctx context.Context, c Cluster, targets []T, request f
 		if errors.Is(err, client.ErrUnknownRoute) && size > 1 {
 			size = 1
 			continue
-		} else if err != nil {
-			return all, err
 		}
 		all = append(all, page...)
+		if err != nil {
+			return all, err
+		}
 		if len(all) < len(targets) && len(all)%wire.MaxDeletionPage == 0 {
 			c.emit(DeletionProgress{len(all), len(targets)})
 		}
@@ -139,7 +140,7 @@ func deleteInPages[T any](ctx context.Context, c Cluster, targets []T, request f
 }
 
 // repeatDeletion repeats the request for the targets that a host is still deleting, and for a short
-// time for those that are in use.
+// time for those that are in use. If a repetition fails, it also returns the outcomes so far.
 func repeatDeletion[T any](ctx context.Context, c Cluster, targets []T, request func([]T) ([]deleted, error)) ([]deleted, error) {
 	all, histories := make([]deleted, len(targets)), make([]deletionHistory, len(targets))
 	pending := make([]int, len(targets))
@@ -154,8 +155,10 @@ func repeatDeletion[T any](ctx context.Context, c Cluster, targets []T, request 
 			page = append(page, targets[i])
 		}
 		done, err := request(page)
-		if err != nil {
+		if err != nil && try == 1 {
 			return nil, err
+		} else if err != nil {
+			return all, err
 		}
 		for k, i := range pending {
 			all[i] = done[k]
@@ -172,7 +175,7 @@ func repeatDeletion[T any](ctx context.Context, c Cluster, targets []T, request 
 			return all, nil
 		}
 		if err := clock.Sleep(ctx, deletePause); err != nil {
-			return nil, err
+			return all, err
 		}
 	}
 }

@@ -62,7 +62,8 @@ func (c Cluster) requeueArray(ctx context.Context, id, submitter string) (text s
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if first = cmp.Or(first, err); err == nil {
+		first = cmp.Or(first, err)
+		if err == nil {
 			stopped++
 		}
 		return nil
