@@ -96,7 +96,8 @@ type Dirs struct {
 	short    atomic.Pointer[map[uint64]bool] // each disk's watch.short, by device number; read by Copes
 	sizes    map[string]cachedSize           // by directory; accessed only by Usage
 
-	names sync.Mutex // held while a directory or its origin is checked and then changed
+	names   sync.Mutex // held while a directory or its origin is checked and then changed
+	marking sync.Mutex // held by MarkFetched, so that a page of receipts lists one directory at a time
 
 	mu        sync.Mutex                  // guards the fields below
 	promised  map[uint64]room.Space       // space reserved but not yet written, by device

@@ -92,6 +92,8 @@ func (r *Receipts) applyPending(ctx context.Context) (done bool) {
 // MarkFetched applies a receipt that the lease table does not record, without retries. It lists the
 // directory, which can take a long time.
 func (d *Dirs) MarkFetched(ctx context.Context, order wire.FetchedOrder) {
+	d.marking.Lock()
+	defer d.marking.Unlock()
 	if err := d.applyReceipt(ctx, wire.Receipt{Directory: order.Directory, Owner: order.Owner, Digest: order.Digest}); err != nil {
 		d.Log.Warn("failed to record a download, so the results stay until they are fetched again", "job", order.Directory, "err", err)
 	}
