@@ -200,7 +200,8 @@ func (b *arrayBench) time(command, id, url string) string {
 	default:
 		err = requestOnce(ctx, words[1], url+words[2], strings.Join(words[3:], ""))
 	}
-	switch took := time.Since(begun); {
+	took := time.Since(begun)
+	switch {
 	case ctx.Err() != nil:
 		return ">" + arrayLimit.String()
 	case err != nil:
