@@ -94,6 +94,7 @@ var audited = map[string]string{
 	fetchedRoute:                   "- not in the log",
 	deleteResultsRoute:             "- it needs feature level 6; see TestADeletionIsAuditedOnceForEachCaller",
 	fetchedPageRoute:               "- not in the log",
+	"POST " + pagePath:             "- it needs feature level 11; see TestAFetchIsAuditedOnce",
 	deletePageRoute:                "- it needs feature level 6; see TestAPageDeletesOnlyWhatItsCallerMay",
 	releaseResultsRoute:            "- it is the report of a host",
 	reportRoute:                    "- it is the report of a host",
@@ -126,8 +127,11 @@ func TestEveryRouteThatChangesSomethingIsAudited(t *testing.T) {
 				token := c.credential(r)
 				method, path, body, headers := sample(r)
 				n.do(method, path, token, body, append(headers, "Idempotency-Key", "mine")...)
-				changes := n.audits("").Changes
-				if last := changes[len(changes)-1]; len(changes) != 3 || brief(last) != want || last.RequestID != "mine" {
+				changes, requestID := n.audits("").Changes, "mine"
+				if r.pattern == "POST /v1/jobs:kill" { // each job of a page has its own
+					requestID += "/j-1"
+				}
+				if last := changes[len(changes)-1]; len(changes) != 3 || brief(last) != want || last.RequestID != requestID {
 					t.Errorf("%d changes, the last is %s, want %s", len(changes), brief(last), want)
 				}
 				n.wantAuthorInLog(changes[len(changes)-1])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -25,6 +26,9 @@ func (s *server) killPage(ctx context.Context, c *call, in wire.KillPage) (any, 
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
 		return nil, err
+	}
+	if request := c.request(); v.RequestFor(request.Scope, request.ID) != nil { // a page never records its own ID
+		return nil, refuse(string(command.KeyReused), "this request ID was already used for a different request; use a new one")
 	}
 	calls := make([]call, len(in.Jobs))
 	errs, err := s.killPages.proposeEach(ctx, len(in.Jobs), func(i int) error {

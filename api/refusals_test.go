@@ -134,7 +134,7 @@ var plights = map[string]plight{
 	}},
 	wire.CodeBadRequest: {400, func(*node) {}, func(r route, path, body string) (string, string, []string) {
 		switch {
-		case r.write != nil:
+		case r.write != nil, path == pagePath:
 			return path, body, []string{"Idempotency-Key", "\xff"}
 		case strings.HasPrefix(path, "/v1/bundles"), strings.Contains(path, "/uploads"):
 			return path + "%0a", body, nil

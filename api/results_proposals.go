@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime/debug"
 	"sync"
+	"sync/atomic"
 
 	"rcd/internal/progress"
 	"rcd/model"
@@ -38,10 +40,21 @@ func (slots proposalSlots) proposeEach(ctx context.Context, n int, propose func(
 	}
 	errs := make([]error, n)
 	var proposals sync.WaitGroup
+	var panicked atomic.Pointer[string]
 	for i := range n {
-		proposals.Go(func() { errs[i] = propose(i) })
+		proposals.Go(func() {
+			defer func() {
+				if p := recover(); p != nil {
+					panicked.Store(new(fmt.Sprintf("%v\n%s", p, debug.Stack())))
+				}
+			}()
+			errs[i] = propose(i)
+		})
 	}
 	proposals.Wait()
+	if p := panicked.Load(); p != nil {
+		panic(*p) // in the handler's goroutine, it fails only this request
+	}
 	return errs, nil
 }
 
