@@ -296,6 +296,7 @@ type spool struct {
 	writes  []byte // written after each request
 	partial string // why the end is not complete
 	ended   bool
+	stderr  bool // all data was written to stderr
 	away    bool // the host does not respond
 	news    chan struct{}
 }
@@ -337,7 +338,7 @@ func (s *spoolSource) Next(ctx context.Context) (relay.Record, error) {
 	for {
 		s.mu.Lock()
 		rest, ended, away, news, lost := s.data[min(s.next, int64(len(s.data))):], s.ended, s.away, s.news, s.lost
-		partial, times := s.partial, s.times
+		partial, times, stderr := s.partial, s.times, s.stderr
 		s.mu.Unlock()
 		switch {
 		case away:
@@ -347,6 +348,9 @@ func (s *spoolSource) Next(ctx context.Context) (relay.Record, error) {
 			return gap, nil
 		case len(rest) > 0:
 			d := relay.Data{Offset: s.next, Stream: wire.StreamStdout, Bytes: rest, Times: times}
+			if stderr {
+				d.Stream = wire.StreamStderr
+			}
 			s.next += int64(len(rest))
 			return d, nil
 		case ended:

@@ -69,6 +69,9 @@ func TestResponsesTellPartsFromWholeGPUs(t *testing.T) {
 		if d.PartOf != "rig:gpu1" || d.BlockedBy != job.DeviceID || d.Availability == wire.DeviceFree {
 			t.Errorf("a new part under a running job: %+v", d.DeviceView)
 		}
+		if listed := decode[[]wire.DeviceView](t, n.ask("GET", "/v1/devices?prefix=rig:gpu1-4of4", "", 200)); listed[0].PartOf != d.PartOf || listed[0].BlockedBy != d.BlockedBy {
+			t.Errorf("the list of devices has %+v", listed)
+		}
 		if raw := n.ask("GET", "/v1/why/rig:gpu1-4of4", "", 200); !strings.Contains(raw, "waits for the job on "+job.DeviceID) {
 			t.Errorf("the explanation of a blocked part does not name the cause: %s", raw)
 		}
@@ -115,6 +118,28 @@ func TestAJobListShowsAnInheritedTimeLimit(t *testing.T) {
 		n.submit(`{"device_id":"rig:gpu0","command":["true"],"submitter":"ann"}`)
 		if jobs := decode[wire.JobList](t, n.ask("GET", "/v1/jobs", "", 200)).Jobs; !jobs[0].LimitOfDevice {
 			t.Errorf("got %+v, want the limit of its device", jobs[0])
+		}
+	})
+}
+
+func TestAWaitingJobLearnsOfPartsAndShortGPUs(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelParts})
+		c.must(&command.FeatureRaise{Level: command.LevelParts})
+		c.registerDivided(2)
+		c.must(&command.AgentRegister{Host: "quick", MachineID: "quick", Instance: "i1", Protocol: wire.AgentProtocol,
+			Devices: []model.DeviceSpec{{Name: "gpu0", Detected: []model.KV{{Key: "model", Value: "NVIDIA L40"}}, MaxRuntimeS: 1800}}})
+		const job = `{"selector":"model=L40","command":["true"],"submitter":"ann"`
+		n.submit(job + "}")
+		if _, raw := n.do("POST", "/v1/jobs", adminToken, job+`,"no_wait":true}`); !decode[wire.Error](t, raw).ShortJobsOnly {
+			t.Errorf("the refusal beside a free short GPU: %s", raw)
+		}
+		waiting := n.submit(job + "}")
+		raw := n.ask("GET", "/v1/explain?advice=true&job="+waiting.ID, "", 200)
+		advice := decode[wire.Explain](t, raw).Advice
+		if !slices.Contains(advice, wire.Advice{VRAMBytes: 23 << 30, Again: true}) || !strings.Contains(raw, `"short_jobs_only":true`) {
+			t.Errorf("the explanation lacks the advice to share, or the short GPU: %s", raw)
 		}
 	})
 }

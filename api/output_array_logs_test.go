@@ -85,6 +85,20 @@ func TestPagesOfLogsEqualTheLogsOfEachMember(t *testing.T) {
 	})
 }
 
+func TestAPageOfLogsKeepsTheStream(t *testing.T) {
+	withArrays(t, func(t *testing.T, c *cluster, n *node) {
+		n.submitArray(rangeOf(submitTrue, 2))
+		first := c.spool(1)
+		first.change(func() { first.stderr = true })
+		c.runMember(1, "warning\n", 0)
+		c.runMember(2, "result\n", 0)
+		members := fetchAs[wire.ArrayMembers](n, clientToken, "GET", "/v1/arrays/a-1/members?logs=true", "").Members
+		if !members[0].Logs.Parts[0].Stderr || members[1].Logs.Parts[0].Stderr {
+			t.Errorf("got %+v and %+v, want stderr and stdout", members[0].Logs, members[1].Logs)
+		}
+	})
+}
+
 func TestAPageOfLogsHasALimitedSize(t *testing.T) {
 	const size = 3 * memberReaders
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {

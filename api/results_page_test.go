@@ -19,6 +19,7 @@ import (
 	"rcd/internal/codec"
 	"rcd/internal/compress"
 	"rcd/model"
+	"rcd/raftnode"
 	"rcd/wire"
 )
 
@@ -231,6 +232,16 @@ func TestAPageIsBuiltAgainByANewLeader(t *testing.T) {
 			c.lead("c2")
 		})
 		wantSame(t, c.nodes["c1"].listed("rc_ann", "j-1"), []string{"box/1 lease 1"})
+	})
+}
+
+func TestAPageThatTheLeaderDroppedCanBeRequestedAgain(t *testing.T) {
+	withPages(t, func(t *testing.T, c *cluster, _ *node) {
+		leader, lost := c.nodes["c1"], func() error { return raftnode.ErrOutcomeUnknown }
+		leader.read.Store(&lost)
+		if raw := leader.wants(503, "POST", pagePath, "rc_ann", pageBody("f", wire.ResultsQuery{Job: "j-1"})); !strings.Contains(raw, wire.CodeNotReady) {
+			t.Errorf("got %s, want %s", raw, wire.CodeNotReady)
+		}
 	})
 }
 
