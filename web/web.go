@@ -3,18 +3,12 @@ package web
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"embed"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"html/template"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"net/http"
-	"net/url"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -32,11 +26,6 @@ const (
 	pageTimeout = 10 * time.Second
 	// readTimeout limits how long a page waits for a leader before it shows that state.
 	readTimeout = 3 * time.Second
-
-	// cookieName is the name of the cookie with the token of a browser that has signed in.
-	cookieName = "rc_token"
-	// cookieAge is how long a browser stays signed in, unless its token ends earlier.
-	cookieAge = 30 * 24 * time.Hour
 
 	maxForm = 64 << 10
 )
@@ -222,16 +211,6 @@ func identify(ctx context.Context, c *client.Client) (*wire.Whoami, error) {
 	return who, err
 }
 
-func tokenOf(r *http.Request) string {
-	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
-		return token
-	}
-	if cookie, err := r.Cookie(cookieName); err == nil {
-		return cookie.Value
-	}
-	return ""
-}
-
 // show returns the handler of a page. If the cluster has no leader, the page shows the last state that a
 // controller knows.
 func (d *dashboard) show(p page) http.HandlerFunc {
@@ -323,176 +302,6 @@ func (d *dashboard) download(w http.ResponseWriter, r *http.Request) {
 		w.Header().Del("Content-Disposition")
 		d.fail(w, r, err)
 	}
-}
-
-// fail shows an error as a page.
-func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
-	f := frame{Title: "Request failed", Section: section(r.URL.Path), Data: problem{Text: client.Why(err), Back: backOf(r)}}
-	status := http.StatusInternalServerError
-	next, isRedirect := errors.AsType[redirect](err)
-	refused, isRefusal := errors.AsType[*client.APIError](err)
-	outage, isOutage := errors.AsType[*client.OutageError](err)
-	switch {
-	case isOutage && outage.Unknown:
-		status, f.Title = http.StatusGatewayTimeout, "The outcome is unknown"
-		f.Data = problem{f.Title, "No controller has confirmed the request. It may have taken effect, so check before you repeat it.", backOf(r)}
-	case isRedirect:
-		http.Redirect(w, r, string(next), http.StatusSeeOther)
-		return
-	case isRefusal && refused.Status == http.StatusUnauthorized && d.SignIn:
-		f.Title = "Sign in"
-		form := signInForm{Next: r.URL.RequestURI(), Wrong: tokenOf(r) != ""}
-		if r.Method != http.MethodGet {
-			form.Next = "/"
-		}
-		f.Data = form
-		d.render(w, r, http.StatusUnauthorized, "sign-in.html", f)
-		return
-	case errors.Is(err, errNoPage):
-		status, f.Title = http.StatusNotFound, "No such page"
-		f.Data = problem{Text: "There is nothing at this address.", Back: "/"}
-	case isRefusal:
-		if status = refused.Status; status == http.StatusNotFound {
-			f.Title = "Not found"
-		}
-		f.Data = problem{Text: refused.Message, Back: backOf(r)}
-	case isOutage && outage.Replaying():
-		status, f.Title = http.StatusServiceUnavailable, "A controller is replaying its log"
-		f.Data = problem{Text: "Running jobs continue. Try again later, or run rc status to see the progress.", Back: backOf(r)}
-	case isOutage && outage.Code() == wire.CodeNoLeader:
-		status, f.Title = http.StatusServiceUnavailable, "The cluster has no leader"
-		f.Data = problem{Text: "A quorum of the controllers must be running and connected. Run rc status to see which are missing.", Back: backOf(r)}
-	case errors.Is(err, turns.ErrBusy), isOutage && outage.Code() == wire.CodeOverloaded:
-		status, f.Title = http.StatusServiceUnavailable, "The controller is busy"
-		f.Data = problem{f.Title, "It is receiving more requests than it can serve. Try again in a few seconds. Running jobs are not affected.", backOf(r)}
-		w.Header().Set("Retry-After", retrySeconds)
-		if r.Method == http.MethodGet {
-			w.Header().Set("Refresh", retrySeconds)
-		}
-	case errors.Is(err, context.Canceled) && r.Context().Err() != nil:
-		status = http.StatusServiceUnavailable // the browser is gone, or the controller is stopping
-	case errors.Is(err, client.ErrUnreachable), errors.Is(err, context.DeadlineExceeded):
-		status, f.Title = http.StatusServiceUnavailable, "No controller is responding"
-	default:
-		d.Logger.Warn("dashboard request failed", "path", r.URL.Path, "err", err)
-	}
-	d.render(w, r, status, "error.html", f)
-}
-
-// messageOf returns the text of an error for a page. Unlike client.Why, it leaves out the code of a refusal.
-func messageOf(err error) string {
-	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Message != "" {
-		return refused.Message
-	}
-	return client.Why(err)
-}
-
-// problem is the data of the page that reports an error.
-type problem struct{ Title, Text, Back string }
-
-// backOf returns the path of the page from which a request came.
-func backOf(r *http.Request) string {
-	from, err := url.Parse(r.Referer())
-	if err != nil || from.Host != r.Host || from.Path == r.URL.Path {
-		return "/"
-	}
-	return from.RequestURI()
-}
-
-// signInForm is the data of the sign-in page.
-type signInForm struct {
-	Next  string // where to continue
-	Wrong bool   // the last token was refused
-}
-
-// signIn stores a token in the browser if it is valid. The form also accepts the token as a line
-// RC_TOKEN=….
-func (d *dashboard) signIn(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	token := strings.TrimSpace(r.PostFormValue("token"))
-	token = strings.Trim(strings.TrimPrefix(strings.TrimPrefix(token, "export "), "RC_TOKEN="), `'"`)
-	next := r.PostFormValue("next")
-	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.HasPrefix(next, `/\`) {
-		next = "/"
-	}
-	c, err := d.Connect(r, client.Options{Token: token, RetryTimeout: readTimeout})
-	if err == nil {
-		defer c.Close()
-		_, err = identify(r.Context(), c)
-	}
-	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Status == http.StatusUnauthorized {
-		d.render(w, r, http.StatusUnauthorized, "sign-in.html", frame{Title: "Sign in", Data: signInForm{Next: next, Wrong: true}})
-		return
-	}
-	if err != nil {
-		d.fail(w, r, err)
-		return
-	}
-	http.SetCookie(w, cookie(r, token, int(cookieAge/time.Second)))
-	http.Redirect(w, r, next, http.StatusSeeOther)
-}
-
-func (d *dashboard) signOut(w http.ResponseWriter, r *http.Request) {
-	http.SetCookie(w, cookie(r, "", -1))
-	http.Redirect(w, r, "/", http.StatusSeeOther)
-}
-
-// usesHTTPS reports whether the browser has sent a request with TLS, directly or to a proxy. The header
-// needs no trust: a sender that lies only restricts its own cookie. Several proxies make it a list.
-func usesHTTPS(r *http.Request) bool {
-	first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Proto"), ",")
-	return r.TLS != nil || strings.EqualFold(strings.TrimSpace(first), "https")
-}
-
-func cookie(r *http.Request, token string, maxAge int) *http.Cookie {
-	return &http.Cookie{
-		Name: cookieName, Value: token, Path: "/", MaxAge: maxAge, HttpOnly: true, Secure: usesHTTPS(r),
-		SameSite: http.SameSiteLaxMode, // so that a link in a chat opens the page and not the sign-in
-	}
-}
-
-//go:embed static
-var static embed.FS
-
-//go:embed style
-var style embed.FS
-
-// Stylesheet returns the style of the pages, for other pages that look like them. It consists of the
-// files in style, in the order of their names.
-func Stylesheet() string {
-	var all strings.Builder
-	files, _ := style.ReadDir("style") // embedded files can be read
-	for _, f := range files {
-		data, _ := style.ReadFile("style/" + f.Name())
-		all.Write(data)
-	}
-	return all.String()
-}
-
-// asset serves a file of static. A browser asks each time whether it has changed.
-func asset(w http.ResponseWriter, r *http.Request) {
-	name := r.PathValue("file")
-	data, err := fs.ReadFile(static, "static/"+name)
-	switch name {
-	case "style.css":
-		data, err = []byte(Stylesheet()), nil
-	case "colours.css":
-		data, err = colours(), nil
-	}
-	if err != nil {
-		http.NotFound(w, r)
-		return
-	}
-	sum := sha256.Sum256(data)
-	w.Header().Set("Cache-Control", "no-cache")
-	w.Header().Set("ETag", `"`+hex.EncodeToString(sum[:8])+`"`)
-	kinds := map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
-	w.Header().Set("Content-Type", kinds[path.Ext(name)])
-	if r.Header.Get("If-None-Match") == w.Header().Get("ETag") {
-		w.WriteHeader(http.StatusNotModified)
-		return
-	}
-	compressed(w, r, http.StatusOK, data)
 }
 
 // admin reports whether the person may change everything.
