@@ -9,7 +9,18 @@ import (
 
 	"rcd/client"
 	"rcd/internal/typed"
+	"rcd/model"
 	"rcd/wire"
+)
+
+// A double click submits a form twice, and the browser shows the second response. So no action has a second
+// effect, and none fails because the first request has already done its work.
+
+// These are codes of package fsm, which the dashboard does not import.
+const (
+	codeNotCleared    = "device_not_cleared"
+	codeNotExtendable = "not_extendable"
+	codeNotReleasable = "not_releasable"
 )
 
 type newHoldPage struct {
@@ -61,37 +72,85 @@ func (v *visit) changeJob(change func(id, submitter string) error) (string, erro
 	return pathOf("jobs", id), change(id, submitter)
 }
 
+// jobIs reports whether a job can be read and meets a condition.
+func (v *visit) jobIs(id string, condition func(*wire.Job) bool) bool {
+	j, err := v.Job(v.ctx, id)
+	return err == nil && condition(j)
+}
+
 func (v *visit) kill() (string, error) {
-	return v.changeJob(func(id, submitter string) error { return v.Kill(v.ctx, id, submitter) })
+	return v.changeJob(func(id, submitter string) error {
+		err := v.Kill(v.ctx, id, submitter)
+		if errors.Is(err, client.ErrNotCancellable) && v.jobIs(id, v.isStopped) {
+			return nil
+		}
+		return err
+	})
+}
+
+// isStopped reports whether a job has ended, and no service continues it with another job.
+func (v *visit) isStopped(j *wire.Job) bool {
+	if !client.Terminal(j) || j.Service == "" {
+		return client.Terminal(j)
+	}
+	s, err := v.Service(v.ctx, j.Service)
+	return err == nil && isOff(s)
 }
 
 func (v *visit) release() (string, error) {
 	return v.changeJob(func(id, submitter string) error {
 		_, err := v.Release(v.ctx, id, submitter, false)
+		if hasCode(err, codeNotReleasable) && v.jobIs(id, client.Terminal) {
+			return nil
+		}
 		return err
 	})
 }
 
-// extend adds hours to the time limit of a job.
+// extend adds hours to the time limit that the form states, so that a repeated request asks for the same limit.
 func (v *visit) extend() (string, error) {
-	hours, err := strconv.ParseFloat(v.r.PostFormValue("hours"), 64)
-	if err != nil || hours <= 0 || hours > 10_000 {
-		return "", badForm("Enter the number of hours, such as 2 or 0.5.")
+	more, err := v.formHours()
+	if err != nil {
+		return "", err
 	}
+	stated, err := strconv.ParseInt(v.r.PostFormValue("limit"), 10, 32)
+	if err != nil || stated <= 0 {
+		return "", badForm("This form is out of date. Reload the job's page, and try again.")
+	}
+	limit := time.Duration(stated)*time.Second + more
+	hasLimit := func(j *wire.Job) bool { return time.Duration(j.MaxRuntimeSeconds)*time.Second == limit }
 	return v.changeJob(func(id, submitter string) error {
-		j, err := v.Job(v.ctx, id)
-		if err != nil {
-			return err
+		_, err := v.Extend(v.ctx, id, submitter, limit)
+		if hasCode(err, codeNotExtendable) && v.jobIs(id, hasLimit) {
+			return nil
 		}
-		more := time.Duration(hours * float64(time.Hour))
-		_, err = v.Extend(v.ctx, id, submitter, time.Duration(j.MaxRuntimeSeconds)*time.Second+more)
 		return err
 	})
+}
+
+// formHours returns the hours of a form, in whole seconds.
+func (v *visit) formHours() (time.Duration, error) {
+	const maxHours = 10_000 // more than a year, and far from an overflow
+	hours, err := strconv.ParseFloat(v.r.PostFormValue("hours"), 64)
+	if inRange := hours > 0 && hours <= maxHours; err != nil || !inRange { // NaN is not in the range
+		return 0, badForm("Enter the number of hours, such as 2 or 0.5.")
+	}
+	return max(time.Duration(hours*float64(time.Hour)).Round(time.Second), time.Second), nil
 }
 
 func (v *visit) clear() (string, error) {
 	id := v.r.PathValue("id")
-	return pathOf("devices", id), v.Clear(v.ctx, id)
+	err := v.Clear(v.ctx, id)
+	if hasCode(err, codeNotCleared) && v.isInService(id) {
+		err = nil
+	}
+	return pathOf("devices", id), err
+}
+
+// isInService reports whether a device is known to be neither out of service nor suspect.
+func (v *visit) isInService(id string) bool {
+	d, err := v.Describe(v.ctx, id)
+	return err == nil && d.Device.State != model.DeviceUnhealthy.String() && d.Suspect == ""
 }
 
 func (v *visit) drain() (string, error) {
@@ -106,9 +165,9 @@ func (v *visit) undrain() (string, error) {
 
 // hold reserves a device for the person and shows the hold.
 func (v *visit) hold() (string, error) {
-	hours, err := strconv.ParseFloat(v.r.PostFormValue("hours"), 64)
-	if err != nil || hours <= 0 || hours > 10_000 {
-		return "", badForm("Enter the number of hours, such as 2 or 0.5.")
+	limit, err := v.formHours()
+	if err != nil {
+		return "", err
 	}
 	if v.name == "" {
 		return "", badForm("Your token has no name, so a hold would have no owner. Ask an administrator for a token with your name.")
@@ -119,7 +178,7 @@ func (v *visit) hold() (string, error) {
 	}
 	o := client.SubmitOptions{
 		RequestID: v.r.PostFormValue("request"), Kind: "hold", Submitter: v.name, DeviceID: v.r.PostFormValue("device"), Reason: v.r.PostFormValue("reason"),
-		MaxRuntime: time.Duration(hours * float64(time.Hour)), VRAMBytes: vram,
+		MaxRuntime: limit, VRAMBytes: vram,
 	}
 	if o.DeviceID == "" {
 		o.Selector = anyGPU
@@ -127,6 +186,9 @@ func (v *visit) hold() (string, error) {
 	j, err := v.Submit(v.ctx, o)
 	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Code == "no_matching_device" && o.Selector != "" && vram == 0 && !v.hasParts() {
 		o.Selector = withoutGPU
+		if o.RequestID != "" {
+			o.RequestID += "-other" // with the same ID, a repeated request for any GPU would be refused as a different one
+		}
 		j, err = v.Submit(v.ctx, o)
 	}
 	if err != nil {

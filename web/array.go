@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"net/url"
 	"regexp"
@@ -161,6 +162,9 @@ func (v *visit) killArray() (string, error) {
 		submitter = a.Submitter
 	}
 	_, err := v.KillArray(v.ctx, id, submitter)
+	if errors.Is(err, client.ErrNotCancellable) { // the array has ended
+		err = nil
+	}
 	return pathOf("arrays", id), err
 }
 

@@ -113,5 +113,9 @@ func (v *visit) stopService() (string, error) {
 }
 
 func (v *visit) removeService() (string, error) {
-	return "/services", v.RemoveService(v.ctx, v.r.PathValue("name"), v.name)
+	err := v.RemoveService(v.ctx, v.r.PathValue("name"), v.name)
+	if hasCode(err, wire.CodeNotFound) { // as after a double click
+		err = nil
+	}
+	return "/services", err
 }

@@ -29,6 +29,8 @@ type fakeAPI struct {
 	bodies   map[string]any // by path
 	noLeader bool           // only stale reads work
 	posted   []string
+	// change, if set, receives each POST. It returns the code with which the change is refused, or "".
+	change func(r *http.Request) (code string)
 }
 
 func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -48,6 +50,12 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		send(401, wire.Error{Code: wire.CodeUnauthorized, Message: "the token is invalid"})
 	case r.Method == http.MethodPost && r.URL.Path == "/v1/volumes:list" && known:
 		send(200, body)
+	case r.Method == http.MethodPost && f.change != nil:
+		if code := f.change(r); code != "" {
+			send(409, wire.Error{Code: code, Message: "the change is refused"})
+			return
+		}
+		send(200, struct{}{})
 	case r.Method == http.MethodPost:
 		f.posted = append(f.posted, r.URL.Path)
 		send(200, struct{}{})

@@ -1,0 +1,115 @@
+package web
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"sync"
+	"testing"
+
+	"rcd/wire"
+)
+
+// limitedJob is the time limit of j-1, which can only grow, as in the lease table.
+type limitedJob struct {
+	mu      sync.Mutex // guards seconds
+	seconds int64
+}
+
+func (l *limitedJob) limit() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.seconds
+}
+
+func (l *limitedJob) extend(r *http.Request) (code string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var in wire.ExtendRequest
+	if json.NewDecoder(r.Body).Decode(&in) != nil || in.MaxRuntimeSeconds <= l.seconds {
+		return codeNotExtendable
+	}
+	l.seconds = in.MaxRuntimeSeconds
+	return ""
+}
+
+func withLimitedJob(t *testing.T, seconds int64) (*limitedJob, *browser) {
+	job := &limitedJob{seconds: seconds}
+	api := &fakeAPI{bodies: lab(1, 1, 1), change: job.extend}
+	api.bodies["/v1/jobs/j-1"] = func(url.Values) any {
+		return wire.JobView{Job: wire.Job{ID: "j-1", Kind: "job", State: "running", Submitter: "ann", MaxRuntimeSeconds: job.limit()}}
+	}
+	return job, open(t, api, false)
+}
+
+func TestARepeatedExtensionAddsItsTimeOnce(t *testing.T) {
+	job, b := withLimitedJob(t, 7200)
+	b.shows("/jobs/j-1", 200, `name="limit" value="7200"`, "limit of 2 h")
+	click := func() {
+		if status, page := b.post("/jobs/j-1/extend", url.Values{"limit": {"7200"}, "hours": {"1.1"}}); status != 200 {
+			t.Errorf("status %d, want the job's page\n%s", status, page)
+		}
+	}
+	var overlapping sync.WaitGroup
+	overlapping.Go(click)
+	overlapping.Go(click)
+	overlapping.Wait()
+	click()
+	if got := job.limit(); got != 11160 {
+		t.Errorf("the limit is %d s, want 11160", got)
+	}
+	b.shows("/jobs/j-1", 200, `name="limit" value="11160"`)
+}
+
+func TestAnExtensionWithoutEffectIsReported(t *testing.T) {
+	job, b := withLimitedJob(t, 7200)
+	for form, want := range map[string]int{
+		"limit=1800&hours=1":          409, // somebody has added more meanwhile
+		"hours=3":                     400,
+		"limit=-1&hours=3":            400,
+		"limit=9223372036854&hours=1": 400,
+		"limit=7200&hours=NaN":        400,
+		"limit=7200&hours=0":          400,
+	} {
+		values, _ := url.ParseQuery(form)
+		if status, _ := b.post("/jobs/j-1/extend", values); status != want || job.limit() != 7200 {
+			t.Errorf("%s: status %d and a limit of %d s, want %d and 7200 s", form, status, job.limit(), want)
+		}
+	}
+}
+
+func TestARefusalIsShownUnlessTheFormsWorkIsDone(t *testing.T) {
+	const notCancellable = "not_cancellable"
+	for _, test := range []struct {
+		path, code string
+		want       int
+	}{
+		{"/jobs/j-3/kill", notCancellable, 200},
+		{"/jobs/j-3/kill", codeNotOwner, 409},
+		{"/jobs/j-1/kill", notCancellable, 409},
+		{"/jobs/j-4/kill", notCancellable, 200},
+		{"/jobs/j-5/kill", notCancellable, 409},
+		{"/jobs/j-3/release", codeNotReleasable, 200},
+		{"/jobs/j-1/release", codeNotReleasable, 409},
+		{"/arrays/a-1/kill", notCancellable, 200},
+		{"/arrays/a-1/kill", codeNotOwner, 409},
+		{"/devices/box0:gpu0/clear", codeNotCleared, 409},
+		{"/devices/box0:gpu1/clear", codeNotCleared, 200},
+		{"/devices/box0:gpu2/clear", codeNotCleared, 409},
+	} {
+		api := &fakeAPI{bodies: lab(1, 3, 1), change: func(*http.Request) string { return test.code }}
+		for id, service := range map[string]string{"j-3": "", "j-4": "stopped", "j-5": "restarting"} {
+			api.bodies["/v1/jobs/"+id] = wire.JobView{Job: wire.Job{ID: id, Kind: "job", State: "killed", Service: service}}
+			api.bodies["/v1/services/"+service] = wire.Service{Name: service, State: service}
+		}
+		api.bodies["/v1/arrays/a-1/members"] = wire.ArrayMembers{Array: wire.Array{ID: "a-1"}}
+		devices := api.bodies["/v1/devices"].([]wire.DeviceView)
+		devices[2].Suspect = "three jobs have failed"
+		for _, d := range devices {
+			api.bodies["/v1/devices/"+d.Device.ID+"/describe"] = wire.Describe{DeviceView: d}
+		}
+		if status, _ := open(t, api, false).post(test.path, nil); status != test.want {
+			t.Errorf("%s, refused with %s: status %d, want %d", test.path, test.code, status, test.want)
+		}
+	}
+}
