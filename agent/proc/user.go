@@ -2,6 +2,8 @@ package proc
 
 import (
 	"fmt"
+	"os/user"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 )
@@ -12,6 +14,32 @@ type User struct {
 	UID    uint32   `cbor:"1,keyasint"`
 	GID    uint32   `cbor:"2,keyasint"`
 	Groups []uint32 `cbor:"3,keyasint"` // supplementary groups
+}
+
+// noGroup is the ID of a group without permissions.
+const noGroup = 65534
+
+// UserWithoutGroups returns a user who can access only their own files and those open to everyone.
+func UserWithoutGroups(uid uint32) *User { return &User{UID: uid, GID: noGroup} }
+
+// LookUpUser returns a user with the groups that the account has now, as far as they can be found.
+// The user database may be on another machine, so the call can hang.
+func LookUpUser(uid uint32) *User {
+	u := UserWithoutGroups(uid)
+	account, err := user.LookupId(fmt.Sprint(uid))
+	if err != nil {
+		return u
+	}
+	if gid, err := strconv.ParseUint(account.Gid, 10, 32); err == nil {
+		u.GID = uint32(gid)
+	}
+	groups, _ := account.GroupIds() // the user's own files need none
+	for _, group := range groups {
+		if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
+			u.Groups = append(u.Groups, uint32(gid))
+		}
+	}
+	return u
 }
 
 // Do calls f with the file permissions of the user, and returns its error. It requires root unless

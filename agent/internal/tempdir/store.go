@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 
 	"rcd/agent/proc"
@@ -153,30 +151,11 @@ func (s *Store) TakeOver(failed uint64, hold model.JobRef, u *proc.User) (Dir, b
 	return next, true
 }
 
-// noGroup is the ID of a group without permissions.
-const noGroup = 65534
-
-// accountOf returns the account with a user ID. It may need its groups to access a parent.
-func accountOf(uid uint32) *proc.User {
-	u := &proc.User{UID: uid, GID: noGroup}
-	entry, err := user.LookupId(fmt.Sprint(uid))
-	if err != nil {
-		return u
-	}
-	groups, _ := entry.GroupIds() // most parents need none
-	for _, group := range groups {
-		if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
-			u.Groups = append(u.Groups, uint32(gid))
-		}
-	}
-	return u
-}
-
 // Remove deletes a directory and then its record. u is its account, or nil if that is unknown. It
 // deletes only what the account can, because a job may have moved another user's directory into it.
 func (s *Store) Remove(ctx context.Context, d Dir, u *proc.User) error {
 	if u == nil && d.UID != uidOf(nil) {
-		u = accountOf(d.UID)
+		u = proc.LookUpUser(d.UID) // it may need its groups to access a parent
 	}
 	if err := u.Do(func() error { return volumedir.RemoveTree(ctx, d.Path, d.UID) }); err != nil {
 		return err

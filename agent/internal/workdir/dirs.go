@@ -176,7 +176,6 @@ type Job struct {
 	Cluster   string
 	Number    uint64
 	User      *unpack.Owner // nil means the agent's user
-	Groups    []uint32      // the supplementary groups of User
 	Serves    bool          // the job belongs to a service; used only by Describe
 	Submitter string
 	Pinned    bool          // the job cannot run on another host, so Paused does not apply to it
@@ -224,8 +223,6 @@ type origin struct {
 	// relative to this directory, or "" if it is not a subdirectory.
 	Results string `json:"results,omitempty"`
 	Cwd     string `json:"cwd,omitempty"`
-	// Groups are the supplementary groups of the job's user, separated by spaces.
-	Groups string `json:"groups,omitempty"`
 	// Serves marks a service's directory. Every start duplicates the inputs, so the directory is
 	// stripped as soon as its job ends.
 	Serves bool `json:"serves,omitempty"`

@@ -189,11 +189,6 @@ func (p *page) readListed(dir string, f wire.ListedFile) (data []byte, ok bool) 
 	if unix.Fstatat(parent, name, &before, unix.AT_SYMLINK_NOFOLLOW) != nil || before.Mode&unix.S_IFMT != unix.S_IFREG {
 		return nil, false
 	}
-	// A hard link may lead to a file outside dir. A page reads with the permissions that the job had,
-	// while a copy job looks up those that its user has now.
-	if before.Nlink > 1 {
-		return nil, false
-	}
 	if before.Size != f.Size || before.Mtim.Nano() != f.Modified {
 		return nil, false
 	}

@@ -118,15 +118,6 @@ func TestAPageOmitsADirectoryThatIsSetAsideDuringTheRead(t *testing.T) {
 	}), "; ")
 }
 
-func TestAPageLeavesHardLinksToACopy(t *testing.T) {
-	h := newHost(t, 1000)
-	h.ranFor(2, "echo other >outside")
-	j := h.ranFor(1, "echo 1 >loss; ln ../j-2/outside link")
-	page := h.page(wire.MaxPageBytes, listingOf(1), h.filesOf(j, "link"))
-	h.wantAnswer(page[0], "link loss; loss=1")
-	h.wantAnswer(page[1], "; ")
-}
-
 func TestAPageReadsOnlyTheDirectoryOfTheOwnersAttempt(t *testing.T) {
 	h := newHost(t, 1000)
 	j := h.ranFor(1, "echo 1 >loss")

@@ -5,11 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -33,7 +31,7 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 	d.updateOrigin(j.Number, func(o *origin) {
 		if o.Cluster == j.Cluster && *o != (origin{}) { // skip the root that the job does not use
 			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
-			o.Groups, o.Serves = strings.Trim(fmt.Sprint(j.Groups), "[]"), j.Serves
+			o.Serves = j.Serves
 			o.KeepsAll = j.KeepsAll
 			o.Fetched = ""
 			o.Submitter = cmp.Or(o.Submitter, j.Submitter)
@@ -53,15 +51,6 @@ func (o *origin) resultPaths() []string {
 		return nil
 	}
 	return strings.Split(o.Results, "\x00")
-}
-
-func (o *origin) groups() (ids []uint32) {
-	for text := range strings.FieldsSeq(o.Groups) {
-		if id, err := strconv.ParseUint(text, 10, 32); err == nil {
-			ids = append(ids, uint32(id))
-		}
-	}
-	return ids
 }
 
 // usage describes a directory's disk usage, and how much of it can be evicted.

@@ -7,17 +7,15 @@ import (
 	"iter"
 	"os"
 	"slices"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/proc"
 	"rcd/internal/bundle"
 )
 
 // A job can change its directory at any time, for example by replacing a file with a symlink to a
-// private file. The agent therefore reads with the job's permissions, opens one path component at a
-// time, and never follows symlinks.
+// private file. The agent therefore reads as the job's user, opens one path component at a time,
+// and never follows symlinks.
 
 const (
 	dirFlags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
@@ -116,21 +114,6 @@ func openAt(parent int, name string, flags int) (int, error) {
 			return fd, err
 		}
 	}
-}
-
-// userOf returns the job's user, or nil if that is the agent's user. It relies on the directory's
-// owner, which an unprivileged job cannot change.
-func userOf(dir string) (*proc.User, error) {
-	info, err := os.Lstat(dir)
-	if err != nil {
-		return nil, err
-	}
-	stat := info.Sys().(*syscall.Stat_t)
-	if int(stat.Uid) == os.Geteuid() {
-		return nil, nil
-	}
-	o := readOrigin(dir)
-	return &proc.User{UID: stat.Uid, GID: stat.Gid, Groups: o.groups()}, nil
 }
 
 // asUser yields the items that produce emits, followed by its error, if any. produce runs with the
