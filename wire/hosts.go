@@ -58,6 +58,12 @@ func (h Host) DeviceCount() string {
 	return fmt.Sprintf("%d + %s", whole, textfmt.Count(h.Parts, "part"))
 }
 
+// Impaired reports whether the host is ready, but has a low disk or cannot run some jobs.
+// diskTrouble is the result of HostStorage.Trouble.
+func (h Host) Impaired(diskTrouble string) bool {
+	return h.State == HostReady && (diskTrouble != "" || len(h.Cannot) > 0)
+}
+
 // OutsideUse is the use of a GPU by a process outside rc.
 type OutsideUse struct {
 	DeviceID string `json:"device_id"`

@@ -160,6 +160,27 @@ func (p RaftPeer) DiskFailed() bool {
 // Working reports whether the member is reachable, has not halted, and can use its disk.
 func (p RaftPeer) Working() bool { return p.Reachable && p.Halted == "" && !p.DiskFailed() }
 
+// State returns the state of the member in one word: up, halted, disk_failed, too_old,
+// other_cluster or unreachable.
+func (p RaftPeer) State() string {
+	switch {
+	case p.Halted != "":
+		return "halted"
+	case p.DiskFailed():
+		return AlarmDisk
+	case p.Self, p.Reachable:
+		return PeerUp
+	case p.TooOld:
+		return "too_old"
+	case p.OtherCluster:
+		return "other_cluster"
+	}
+	return "unreachable"
+}
+
+// PeerUp is the RaftPeer.State of a member that works.
+const PeerUp = "up"
+
 // RaftPeers is the response to GET /v1/raft/peers.
 type RaftPeers struct {
 	Peers []RaftPeer `json:"peers"`

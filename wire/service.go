@@ -1,6 +1,10 @@
 package wire
 
-import "time"
+import (
+	"time"
+
+	"rcd/model"
+)
 
 // ServicePrefix begins the URL path of every service. Each controller serves the service NAME at
 // /s/NAME/.
@@ -88,6 +92,34 @@ type Service struct {
 	// SharedHosts lists hosts on which other users' jobs could read the service's secrets (see
 	// Job). It is set only in the response to a request that starts the service.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
+}
+
+// Is reports whether the service is in a state.
+func (s *Service) Is(state model.ServiceState) bool { return s.State == state.String() }
+
+// Off reports whether the service starts again only at the request of its owner.
+func (s *Service) Off() bool { return s.Is(model.ServiceStopped) || s.Is(model.ServiceFailed) }
+
+// Crashed reports whether the newest job of the service has failed, and is still in the history.
+// The end of its log usually shows why.
+func (s *Service) Crashed() bool {
+	return s.JobState != "" && (s.Is(model.ServiceFailed) || s.Is(model.ServiceRestarting))
+}
+
+// StateText returns the state for display. It adds whether the probes fail, or what the job of a
+// starting service is doing.
+func (s *Service) StateText() string {
+	switch {
+	case s.Unready != "":
+		return s.State + " (probes fail)"
+	case !s.Is(model.ServiceStarting):
+		return s.State
+	case s.JobState == model.JobQueued.String():
+		return s.State + " (queued)"
+	case s.JobState == model.JobRunning.String():
+		return s.State + " (loading)"
+	}
+	return s.State
 }
 
 // ServiceUse describes a request for a service.

@@ -361,7 +361,7 @@ func (a *app) jobCandidates(c *client.Client, verb string) (list []candidate) {
 				what = job.Reason
 			}
 			if verb != "hold" || job.Kind == describe.KindHold {
-				list = append(list, candidate{job.ID, fmt.Sprintf("%s %s: %s", describe.StateWord(&job), describe.Requested(&job), what)})
+				list = append(list, candidate{job.ID, fmt.Sprintf("%s %s: %s", job.StateWord(), describe.Requested(&job), what)})
 			}
 		}
 	}

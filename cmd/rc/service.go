@@ -139,7 +139,7 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 		if text := describe.ServiceKeeps(s); text != "" {
 			a.logf("%s", text)
 		}
-		if describe.ServiceOff(s) {
+		if s.Off() {
 			return nil
 		}
 		for _, warning := range s.Warnings {
@@ -149,7 +149,7 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 		_, err := fmt.Fprintln(a.stdout, human.FirstOf(d.URL, s.Path))
 		return err
 	})
-	if err == nil && describe.ServiceOff(s) {
+	if err == nil && s.Off() {
 		a.hintForService(c, s)
 		return &failure.State{Exit: failure.ExitNoCode, Code: "service_" + s.State, Text: describe.ServiceSentence(s, a.now()) + "; see: rc service show " + s.Name}
 	}

@@ -44,7 +44,7 @@ func (v *statusCmd) Run(a *app, c *client.Client) error {
 func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) error {
 	problems, changes := s.OwnProblems(), s.Changes
 	if !wide {
-		problems, changes = describe.Causes(s), describe.Changes(s)
+		problems, changes = s.Causes(), s.MergedChanges()
 	}
 	cols := term.TextWidth(w)
 	width := max(cols-statusIndent, statusIndent)
@@ -56,11 +56,11 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 		}
 	}
 	topic := func(name, line string) { unwrapped(name, human.Wrap(human.Clean(line), width)) }
-	topic("cluster", describe.ClusterLine(s))
+	topic("cluster", s.HealthLine())
 	if s.AgeMS > 0 {
 		topic("", staleLine(s))
 	}
-	topic("quorum", describe.QuorumLine(s))
+	topic("quorum", s.QuorumLine())
 	for _, id := range s.TieBreakers {
 		if id == s.Leader {
 			topic("", id+" is a tie-breaker, and leads until it can transfer leadership")

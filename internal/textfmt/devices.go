@@ -74,3 +74,18 @@ func ranges(names []numbered) string {
 	}
 	return strings.Join(parts, ",")
 }
+
+// OnFirstHosts returns the ranges of the devices on the first hosts, and counts those on other hosts.
+func OnFirstHosts(ids []string, hosts int) (ranges string, more int) {
+	var first, shown []string
+	for _, id := range ids {
+		host := id[:strings.LastIndex(id, ":")+1]
+		if len(first) < hosts && !slices.Contains(first, host) {
+			first = append(first, host)
+		}
+		if slices.Contains(first, host) {
+			shown = append(shown, id)
+		}
+	}
+	return DeviceRanges(shown), len(ids) - len(shown)
+}

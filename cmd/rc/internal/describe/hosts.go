@@ -63,7 +63,7 @@ func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.Host
 		},
 		Name: func(h wire.Host) string { return h.Name },
 		State: func(h wire.Host) string {
-			if h.State == wire.HostReady && (storage[h.Name].Trouble() != "" || len(h.Cannot) > 0) {
+			if h.Impaired(storage[h.Name].Trouble()) {
 				return table.StateImpaired
 			}
 			return string(h.State)

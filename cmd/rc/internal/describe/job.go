@@ -90,7 +90,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		waiting = waitsFor(d)
 	}
 	if !client.Terminal(job) {
-		end := LatestEnd(job)
+		end := job.LatestEnd()
 		endsBy = human.FullTime(&end)
 	}
 	noContact := human.Ago(d.NoContactSince, now)

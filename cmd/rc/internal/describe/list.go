@@ -18,7 +18,7 @@ import (
 func JobListing(now time.Time) table.Listing[wire.Job] {
 	return table.Listing[wire.Job]{
 		Name:  func(j wire.Job) string { return j.ID },
-		State: func(j wire.Job) string { return StateWord(&j) },
+		State: func(j wire.Job) string { return j.StateWord() },
 		Short: func(j wire.Job) (map[string]string, string) {
 			cells, text := map[string]string{"SUBMITTER": shortSubmitter(&j)}, stateText(&j)
 			switch {
@@ -29,7 +29,7 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 				}
 				return cells, ""
 			case len(jobNotes(&j, now)) > 0:
-				cells["STATE"], text = shortState(StateWord(&j), jobNotes(&j, now))
+				cells["STATE"], text = shortState(j.StateWord(), jobNotes(&j, now))
 				return cells, joinNotes(endBelow(&j), text)
 			case utf8.RuneCountInString(text) <= maxState:
 				return cells, holdBelow(&j, "")
@@ -38,7 +38,7 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 			case !client.Terminal(&j):
 				text = j.Reason
 			}
-			cells["STATE"] = StateWord(&j)
+			cells["STATE"] = j.StateWord()
 			return cells, holdBelow(&j, text)
 		},
 		OneLine: true,
@@ -76,7 +76,7 @@ func jobNotes(j *wire.Job, now time.Time) []string {
 
 // endBelow returns how a job has ended, if its state does not show that.
 func endBelow(j *wire.Job) string {
-	if text := stateText(j); client.Terminal(j) && text != StateWord(j) {
+	if text := stateText(j); client.Terminal(j) && text != j.StateWord() {
 		return text
 	}
 	return ""
@@ -118,13 +118,5 @@ func WithoutCopies(jobs []wire.Job, format string) []wire.Job {
 	if format == table.FormatWide {
 		return jobs
 	}
-	return slices.DeleteFunc(jobs, func(j wire.Job) bool { return isCopy(j.Kind, j.Hold, j.Command) })
-}
-
-// IsTransfer reports whether WithoutCopies removes a job.
-func IsTransfer(j *wire.Job) bool { return isCopy(j.Kind, j.Hold, j.Command) }
-
-func isCopy(kind, hold string, command []string) bool {
-	isPortForward := hold != "" && slices.Equal(command, model.ForwardCommand)
-	return kind == model.KindCopy.String() || isPortForward
+	return slices.DeleteFunc(jobs, func(j wire.Job) bool { return j.IsTransfer() })
 }

@@ -29,8 +29,10 @@ func Peers(racks bool) table.Listing[wire.RaftPeer] {
 		{Heading: "APPLIED", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.Applied) }},
 		{Heading: "VERSION", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Build }},
 		{Heading: "TERM", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return ifReported(p, p.Term) }},
-		{Heading: "STATE", In: table.NarrowOnly, Cell: peerState},
-		{Heading: "STATE", In: table.WideOnly, Cell: func(p wire.RaftPeer) string { return human.WithNote(peerState(p), cmp.Or(p.Halted, peerRole(p))) }},
+		{Heading: "STATE", In: table.NarrowOnly, Cell: wire.RaftPeer.State},
+		{Heading: "STATE", In: table.WideOnly, Cell: func(p wire.RaftPeer) string {
+			return human.WithNote(wire.RaftPeer.State(p), cmp.Or(p.Halted, peerRole(p)))
+		}},
 	}
 	if racks {
 		columns = slices.Insert(columns, 1, column{Heading: "RACK", In: table.AllTables, Cell: func(p wire.RaftPeer) string { return p.Rack }})
@@ -72,22 +74,6 @@ func ifReported(p wire.RaftPeer, n uint64) string {
 		return strconv.FormatUint(n, 10)
 	}
 	return ""
-}
-
-func peerState(p wire.RaftPeer) string {
-	switch {
-	case p.Halted != "":
-		return "halted"
-	case p.DiskFailed():
-		return wire.AlarmDisk
-	case p.Self, p.Reachable:
-		return "up"
-	case p.TooOld:
-		return "too_old"
-	case p.OtherCluster:
-		return "other_cluster"
-	}
-	return "unreachable"
 }
 
 func peerRole(p wire.RaftPeer) string {

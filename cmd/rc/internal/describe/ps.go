@@ -50,7 +50,7 @@ func ShownRows(rows []wire.JobRow, format string) []*wire.JobRow {
 	shown, joined := make([]*wire.JobRow, 0, len(rows)), map[uint64]*wire.JobRow{}
 	for i := len(rows) - 1; i >= 0; i-- { // the lowest rank first
 		r := &rows[i]
-		if format != table.FormatWide && isCopy(r.Kind, r.Hold, r.Command) {
+		if format != table.FormatWide && r.IsTransfer() {
 			continue
 		}
 		if r.Hosts > 1 && r.State != "" {

@@ -160,7 +160,7 @@ func (c *comparison) readJob(ctx context.Context, id string) (*subject, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &subject{Side: Side{ID: view.Job.ID, State: describe.StateWord(&view.Job)}, job: &view.Job}
+	s := &subject{Side: Side{ID: view.Job.ID, State: view.Job.StateWord()}, job: &view.Job}
 	for _, rank := range append(view.Ranks, view.Job) {
 		if rank.StartedAt != nil { // before that, a job has the device that it requests
 			s.addDevices(rank.DeviceID)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/wire"
@@ -35,7 +34,7 @@ func (c Cluster) Extend(ctx context.Context, id, submitter string, newLimit func
 		return job, fmt.Sprintf("%s %s continues; its GPU idle timer was reset", job.Kind, job.ID), nil
 	}
 	text := fmt.Sprintf("the time limit of job %s is now %s", job.ID, human.Duration(time.Duration(job.MaxRuntimeSeconds)*time.Second))
-	if end := describe.LatestEnd(job); !end.IsZero() {
+	if end := job.LatestEnd(); !end.IsZero() {
 		text += "; it ends at " + human.LocalTime(end)
 	}
 	return job, text, nil

@@ -43,7 +43,7 @@ func (r *Tracker) WatchHold(untilRunning bool) error {
 			device = now
 			r.emit(Assigned{Job: r.Job})
 		}
-		if end := describe.LatestEnd(r.Job); !end.IsZero() && !end.Equal(until) {
+		if end := r.Job.LatestEnd(); !end.IsZero() && !end.Equal(until) {
 			until = end
 			r.emit(Reserved{JobID: id, Device: device, Until: until, ForSSH: r.ForSSH})
 		}

@@ -23,7 +23,7 @@ type Kept struct {
 
 func (e Kept) String() string {
 	left := time.Duration(e.Hold.MaxRuntimeSeconds) * time.Second
-	if end := describe.LatestEnd(e.Hold); !end.IsZero() {
+	if end := e.Hold.LatestEnd(); !end.IsZero() {
 		left = min(left, max(end.Sub(e.At), 0))
 	}
 	text := fmt.Sprintf("job %s failed; hold %s keeps its devices for %s", e.Hold.HeldAfter, e.Hold.ID, human.Duration(left))

@@ -191,7 +191,7 @@ func usedByJob(ctx context.Context, c *client.Client, job *wire.Job) *wire.Used 
 func jobsInside(ctx context.Context, c *client.Client, hold *wire.Job) (inside []wire.Job, more int, err error) {
 	ended := 0
 	take := func(job *wire.Job) bool {
-		if client.Terminal(job) && describe.IsTransfer(job) {
+		if client.Terminal(job) && job.IsTransfer() {
 			return true
 		}
 		if client.Terminal(job) {

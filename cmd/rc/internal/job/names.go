@@ -5,14 +5,13 @@ import (
 	"slices"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/describe"
 	"rcd/wire"
 )
 
 // Recent returns the newest o.Limit jobs without finished transfers, for completion. An error ends the list.
 func Recent(ctx context.Context, c *client.Client, o client.JobsOptions) (jobs []wire.Job) {
 	_ = c.EachJob(ctx, o, func(j *wire.Job) bool {
-		if !describe.IsTransfer(j) || !client.Terminal(j) {
+		if !j.IsTransfer() || !client.Terminal(j) {
 			jobs = append(jobs, *j)
 		}
 		return len(jobs) < o.Limit

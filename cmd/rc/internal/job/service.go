@@ -67,7 +67,7 @@ func (c Cluster) DescribeService(ctx context.Context, s *wire.Service) *describe
 		if view, err := c.Client.JobView(ctx, s.Job); err == nil {
 			d.Waiting = view.Waiting
 		}
-	case s.JobState != "" && (describe.ServiceIs(s, model.ServiceFailed) || describe.ServiceIs(s, model.ServiceRestarting)):
+	case s.Crashed():
 		var output bytes.Buffer
 		_ = c.Client.LogsWith(ctx, s.Job, &output, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true, Compact: true}) // only its owner can read them
 		for line := range strings.Lines(output.String()) {
@@ -111,14 +111,14 @@ func (c Cluster) ServiceURL(s *wire.Service) string {
 // it writes the output of its jobs to output, unless that is nil. It returns the last known state, also with an error.
 func (c Cluster) AwaitService(ctx context.Context, s *wire.Service, output io.Writer) (*wire.Service, error) {
 	start := serviceStart{Cluster: c, output: output}
-	if !describe.ServiceIs(s, model.ServiceStarting) { // its job is from an earlier start
+	if !s.Is(model.ServiceStarting) { // its job is from an earlier start
 		start.job, start.loading = s.Job, true
 	}
 	defer start.endOutput(0)
 	var since client.Since
 	for {
 		start.report(ctx, s)
-		if !describe.ServiceIs(s, model.ServiceStarting) && !describe.ServiceIs(s, model.ServiceRestarting) {
+		if !s.Is(model.ServiceStarting) && !s.Is(model.ServiceRestarting) {
 			return s, nil
 		}
 		next, index, err := c.Client.ServiceSince(ctx, s.Name, since)
@@ -148,7 +148,7 @@ func (t *serviceStart) report(ctx context.Context, s *wire.Service) {
 		t.endOutput(outputWait)
 		*t = serviceStart{Cluster: t.Cluster, output: t.output, job: s.Job, queue: queueReporter{emit: t.emit}}
 	}
-	ended := describe.ServiceIs(s, model.ServiceRestarting) || describe.ServiceIs(s, model.ServiceFailed)
+	ended := s.Is(model.ServiceRestarting) || s.Is(model.ServiceFailed)
 	switch {
 	case ended && !t.pausing:
 		t.pausing = true
@@ -156,10 +156,10 @@ func (t *serviceStart) report(ctx context.Context, s *wire.Service) {
 			t.readOutput(ctx) // it has ended between two reads
 		}
 		t.endOutput(outputWait)
-		if describe.ServiceIs(s, model.ServiceRestarting) {
+		if s.Is(model.ServiceRestarting) {
 			t.emit(ServiceNote{describe.ServiceSentence(s, t.Now())})
 		}
-	case !describe.ServiceIs(s, model.ServiceStarting):
+	case !s.Is(model.ServiceStarting):
 	case s.JobState == model.JobQueued.String():
 		if view, err := t.Client.JobView(ctx, s.Job); err == nil {
 			t.queue.target = describe.Requested(&view.Job)
@@ -230,7 +230,7 @@ var ErrStoppedFollowing = errors.New("stopped following the service")
 // EachJobOf calls visit with the newest job of a service. With follow, it continues with each later job, until
 // the service is stopped, fails or is removed, or visit returns an error.
 func (c Cluster) EachJobOf(ctx context.Context, s *wire.Service, follow bool, visit func(*wire.JobView) error) error {
-	if s.JobState == "" && (!follow || describe.ServiceOff(s)) {
+	if s.JobState == "" && (!follow || s.Off()) {
 		return failure.NotFound(describe.ServiceSentence(s, c.Now()) + "; its jobs have expired from the history")
 	}
 	interrupted := func() bool { return errors.Is(context.Cause(ctx), ErrInterrupted) }
@@ -268,10 +268,10 @@ func (c Cluster) nextJobOf(ctx context.Context, name, job string) (*wire.Service
 	var since client.Since
 	for state := ""; ; {
 		s, index, err := c.Client.ServiceSince(ctx, name, since)
-		if err != nil || s.Job != job || describe.ServiceOff(s) {
+		if err != nil || s.Job != job || s.Off() {
 			return s, err
 		}
-		if s.State != state && (describe.ServiceIs(s, model.ServiceSleeping) || describe.ServiceIs(s, model.ServiceRestarting)) {
+		if s.State != state && (s.Is(model.ServiceSleeping) || s.Is(model.ServiceRestarting)) {
 			c.emit(ServiceNote{describe.ServiceSentence(s, c.Now())})
 		}
 		state, since.Index = s.State, index
@@ -291,7 +291,7 @@ func (c Cluster) StartedServicesOf(ctx context.Context, owner, name string) (nam
 		return nil, nil // the token of a job
 	}
 	for _, s := range all {
-		if s.Owner == owner && (name == "" || s.Name == name) && !describe.ServiceOff(&s) {
+		if s.Owner == owner && (name == "" || s.Name == name) && !s.Off() {
 			names = append(names, s.Name)
 		}
 	}

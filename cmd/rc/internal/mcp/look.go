@@ -146,7 +146,7 @@ func jobCalls(id string) string {
 
 func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	if all.Health != wire.Healthy {
-		fmt.Fprintln(w, "cluster:", describe.ClusterLine(all))
+		fmt.Fprintln(w, "cluster:", all.HealthLine())
 	}
 	fmt.Fprintln(w, "devices:", describe.DeviceLine(all, t.Now()))
 	listed := map[wire.Availability][]string{}
@@ -316,7 +316,7 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 		return err
 	}
 	free := "its job has no time limit"
-	switch end := describe.LatestEnd(holder); {
+	switch end := holder.LatestEnd(); {
 	case d.ClaimedFor != "":
 		free = d.ClaimedFor + " gets it next"
 	case d.Preemptible:

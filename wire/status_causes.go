@@ -1,4 +1,4 @@
-package describe
+package wire
 
 import (
 	"fmt"
@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"rcd/internal/textfmt"
-	"rcd/model"
-	"rcd/wire"
 )
 
 // maxHosts is how many hosts a line of a status names.
@@ -16,26 +14,11 @@ const maxHosts = 4
 
 // someDevices returns the ranges of devices on the first hosts, and the number of the others.
 func someDevices(ids []string, hosts int) string {
-	shown, more := onFirstHosts(ids, hosts)
+	shown, more := textfmt.OnFirstHosts(ids, hosts)
 	if more > 0 {
 		return fmt.Sprintf("%s and %d more", shown, more)
 	}
 	return shown
-}
-
-// onFirstHosts returns the ranges of the devices on the first hosts, and counts those on other hosts.
-func onFirstHosts(ids []string, hosts int) (ranges string, more int) {
-	var first, shown []string
-	for _, id := range ids {
-		host, _ := model.SplitDeviceID(id)
-		if len(first) < hosts && !slices.Contains(first, host) {
-			first = append(first, host)
-		}
-		if slices.Contains(first, host) {
-			shown = append(shown, id)
-		}
-	}
-	return textfmt.DeviceRanges(shown), len(ids) - len(shown)
 }
 
 // predicate contains the words that follow the names of one device, and of several.
@@ -51,14 +34,14 @@ func (p predicate) of(ids []string) string {
 
 // problemWords contains the problems that Causes merges, by code. The cause follows the words.
 var problemWords = map[string]predicate{
-	wire.ProblemQuarantined: {"is out of service: ", "are out of service: "},
-	wire.ProblemSuspect:     {"may be faulty: ", "may be faulty: "},
-	wire.ProblemUsedOutside: {"is used outside rc by ", "are used outside rc by "},
+	ProblemQuarantined: {"is out of service: ", "are out of service: "},
+	ProblemSuspect:     {"may be faulty: ", "may be faulty: "},
+	ProblemUsedOutside: {"is used outside rc by ", "are used outside rc by "},
 }
 
 // Causes returns the problems of a status for people: one for all devices with the same cause, without
 // the UUIDs of GPUs. Other problems stay as they are.
-func Causes(s *wire.Status) (causes []wire.Problem) {
+func (s *Status) Causes() (causes []Problem) {
 	type kind struct {
 		code, cause string
 		returns     bool
@@ -74,7 +57,7 @@ func Causes(s *wire.Status) (causes []wire.Problem) {
 		k := kind{p.Code, p.Cause, p.ReturnsByItself}
 		if _, known := places[k]; !known {
 			places[k] = len(causes)
-			causes = append(causes, wire.Problem{Code: p.Code, Cause: p.Cause, Command: p.Command, Since: p.Since})
+			causes = append(causes, Problem{Code: p.Code, Cause: p.Cause, Command: p.Command, Since: p.Since})
 		}
 		all := &causes[places[k]]
 		all.Devices = append(all.Devices, p.Devices...)
@@ -91,33 +74,33 @@ func Causes(s *wire.Status) (causes []wire.Problem) {
 	return causes
 }
 
-// changeWords contains the changes that Changes merges.
-var changeWords = map[wire.DeviceChange]predicate{
-	wire.ChangeQuarantined: {"was taken out of service", "were taken out of service"},
-	wire.ChangeCleared:     {"is no longer out of service", "are no longer out of service"},
-	wire.ChangeReturned:    {"returned to service", "returned to service"},
-	wire.ChangeRemoved:     {"was removed", "were removed"},
+// changeWords contains the changes that MergedChanges merges.
+var changeWords = map[DeviceChange]predicate{
+	ChangeQuarantined: {"was taken out of service", "were taken out of service"},
+	ChangeCleared:     {"is no longer out of service", "are no longer out of service"},
+	ChangeReturned:    {"returned to service", "returned to service"},
+	ChangeRemoved:     {"was removed", "were removed"},
 }
 
 // sameChange is the time within which the same change of several devices is shown as one.
 const sameChange = 10 * time.Minute
 
-// Changes returns the changes of a status for people, newest first: one for devices that have changed in the
+// MergedChanges returns the changes of a status for people, newest first: one for devices that have changed in the
 // same way, and without the causes that Causes reports.
-func Changes(s *wire.Status) []wire.StatusChange {
+func (s *Status) MergedChanges() []StatusChange {
 	type change struct {
-		wire.StatusChange
+		StatusChange
 		devices []string
 	}
 	var changes []change
 	oldest := map[string]int{} // the last change in the list, by device
-	causes := Causes(s)
+	causes := s.Causes()
 	for _, c := range s.Changes {
 		if _, merges := changeWords[c.Code]; !merges {
 			changes = append(changes, change{StatusChange: c})
 			continue
 		}
-		if slices.ContainsFunc(causes, func(p wire.Problem) bool {
+		if slices.ContainsFunc(causes, func(p Problem) bool {
 			return slices.Contains(p.Devices, c.Device) && strings.HasPrefix(p.Cause, c.Cause) // later faults are appended
 		}) {
 			c.Cause = ""
@@ -136,9 +119,9 @@ func Changes(s *wire.Status) []wire.StatusChange {
 			same.devices = append(same.devices, c.Device)
 		}
 	}
-	out := make([]wire.StatusChange, len(changes))
+	out := make([]StatusChange, len(changes))
 	for i, c := range changes {
-		out[i] = wire.StatusChange{At: c.At, Message: c.Message}
+		out[i] = StatusChange{At: c.At, Message: c.Message}
 		if c.devices == nil {
 			continue
 		}
