@@ -74,7 +74,7 @@ func (v *visit) alerts(s *wire.Status) []alert {
 		seen[key] = true
 		a.Detail = detailOf(a.Title, p.Message)
 		needsClearing := len(p.Devices) == 1 && !p.ReturnsByItself && p.Code != wire.ProblemUsedOutside
-		if needsClearing && v.admin() && !v.stale {
+		if needsClearing && v.admin() && !v.stale && s.Health != wire.Unavailable {
 			a.Clear = p.Devices[0]
 		}
 		if a.Serious {

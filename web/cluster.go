@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/url"
 	"slices"
 	"strconv"
@@ -31,6 +32,7 @@ type clusterPage struct {
 	Log       []logLine // newest first
 	Gaps      []wire.LogGap
 	Kind      string
+	BadFilter string // why the controller has refused the filter of the log, or ""
 	Routine   bool   // the log includes routine entries
 	Paged     bool   // the log does not begin with the newest entry
 	Older     string // address of the next page of the log, or ""
@@ -44,6 +46,14 @@ type member struct {
 	NoLink []string // the other ends of its failed links
 }
 
+// Fault returns the state of the controller in words, or "" if it works.
+func (m member) Fault() string {
+	if m.State() == wire.PeerUp {
+		return ""
+	}
+	return strings.ReplaceAll(m.State(), "_", " ")
+}
+
 // logLine is a command of the log with the time that its entry has as text.
 type logLine struct {
 	wire.RaftEntry
@@ -54,17 +64,12 @@ func (v *visit) cluster() (any, error) {
 	v.title = "Cluster"
 	q := v.r.URL.Query()
 	p := clusterPage{Kind: strings.TrimSpace(q.Get("kind")), Routine: q.Get("routine") != ""}
-	before, _ := strconv.ParseUint(q.Get("before"), 10, 63) // else the newest entries
 	var peers []wire.RaftPeer
-	var log *wire.RaftLog
 	err := inParallel(
 		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Status(ctx, "") }),
 		into(v, &p.Raft, func(ctx context.Context) (*wire.RaftStatus, error) { return v.RaftStatus(ctx, "") }),
 		into(v, &peers, func(ctx context.Context) ([]wire.RaftPeer, error) { return v.RaftPeers(ctx, "") }),
-		into(v, &log, func(ctx context.Context) (*wire.RaftLog, error) {
-			// A person who names a kind wants its entries, also those of a routine one.
-			return v.RaftLog(ctx, "", client.LogOptions{Newest: true, Index: before, N: entriesOnPage, Kind: p.Kind, NoRoutine: !p.Routine && p.Kind == ""})
-		}),
+		func() error { return v.readLog(&p, q) },
 	)
 	if err != nil {
 		return nil, err
@@ -90,7 +95,6 @@ func (v *visit) cluster() (any, error) {
 	}
 	p.Alerts = v.alerts(p.Status)
 	p.addMembers(peers, builds)
-	p.addLog(log, before, q)
 	return p, nil
 }
 
@@ -124,8 +128,18 @@ func (p *clusterPage) addMembers(peers []wire.RaftPeer, builds map[string]string
 	p.Hosts = p.Hosts[:len(p.Hosts)-p.MoreHosts]
 }
 
-// addLog adds the page of the log before an index, which is 0 for the newest entries.
-func (p *clusterPage) addLog(log *wire.RaftLog, before uint64, q url.Values) {
+// readLog adds the page of the log that the query selects.
+func (v *visit) readLog(p *clusterPage, q url.Values) error {
+	before, _ := strconv.ParseUint(q.Get("before"), 10, 63) // else the newest entries
+	// A person who names a kind wants its entries, also those of a routine one.
+	log, err := v.RaftLog(v.ctx, "", client.LogOptions{Newest: true, Index: before, N: entriesOnPage, Kind: p.Kind, NoRoutine: !p.Routine && p.Kind == ""})
+	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Code == wire.CodeBadRequest {
+		p.BadFilter = refused.Message
+		return nil
+	}
+	if err != nil {
+		return err
+	}
 	for _, e := range slices.Backward(log.Entries) {
 		at, _ := time.Parse(time.RFC3339, e.Time)                                 // the first entry has none
 		e.Text = cmp.Or(e.Text, strings.Join(e.Effects, "; "), e.Summary, e.Kind) // entries from old versions have no text
@@ -137,4 +151,5 @@ func (p *clusterPage) addLog(log *wire.RaftLog, before uint64, q url.Values) {
 		q.Set("before", strconv.FormatUint(log.Next, 10))
 		p.Older = "/cluster?" + q.Encode() + "#log"
 	}
+	return nil
 }

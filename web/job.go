@@ -108,8 +108,7 @@ func (v *visit) job() (any, error) {
 		p.Env = append(p.Env, name)
 	}
 	slices.Sort(p.Env)
-	if j.StartedAt != nil && j.MaxRuntimeSeconds > 0 && p.Active {
-		end := j.StartedAt.Add(time.Duration(j.MaxRuntimeSeconds) * time.Second)
+	if end := j.LatestEnd(); !end.IsZero() && p.Active {
 		p.Left, p.Done = &end, percent(int64(v.now().Sub(*j.StartedAt)/time.Second), j.MaxRuntimeSeconds)
 	}
 	p.Outputs, p.MoreOutputs = outputPanels(view)

@@ -49,8 +49,7 @@ type jobRow struct {
 // a row for each, because the row of a service links to it. As in rc jobs, copies and connections have none.
 func addRow(rows []jobRow, row jobRow, o client.JobsOptions) []jobRow {
 	j := row.Job
-	isConnection := j.Hold != "" && slices.Equal(j.Command, model.ForwardCommand)
-	if j.Kind == model.KindCopy.String() || isConnection {
+	if j.IsTransfer() {
 		return rows
 	}
 	if j.Service == "" || j.Kind != model.KindJob.String() || o.Name != "" {

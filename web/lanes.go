@@ -471,13 +471,10 @@ func describe(p *wire.Period, now time.Time) string {
 	case p.State == model.JobSucceeded.String() && p.Message != "": // it may have been cut short
 		text += ", " + textfmt.Chars(p.Message, maxReason)
 	case p.State != "":
-		text += ", " + periodResult(p)
+		text += ", " + p.StateWord()
 	}
 	return text + ", took " + duration(p.End.Sub(p.Start))
 }
-
-// periodResult returns how the job of a period has ended, in a word or two.
-func periodResult(p *wire.Period) string { return resultWord(string(p.Kind), p.State, p.Code) }
 
 // textWidth estimates the width of a label in pixels. The figures are rounded up from DejaVu Sans at 11
 // pixels, which is wider than the fonts of other systems.

@@ -80,7 +80,7 @@ func TestTheOverviewNamesCausesAndResults(t *testing.T) {
 		}
 	}
 	bodies["/v1/status"] = wire.Status{Health: wire.Healthy, Controllers: wire.Quorum{Voters: 3, Reachable: 3, Needed: 2}}
-	if _, page := open(t, &fakeAPI{bodies: bodies}, false).get("/"); !strings.Contains(page, "3 of 3 controllers reachable; can lose 1") {
+	if _, page := open(t, &fakeAPI{bodies: bodies}, false).get("/"); !strings.Contains(page, "3 of 3 controllers are reachable; the cluster tolerates 1 failure") {
 		t.Errorf("a healthy cluster does not show its controllers:\n%s", page)
 	}
 }

@@ -82,7 +82,6 @@ var functions = template.FuncMap{
 	"listRanges":  listRanges,
 	"devicesOf":   devicesOf,
 	"devicesPath": devicesPath,
-	"resultOf":    resultOf,
 	"unused":      unusedSeconds,
 
 	"shares":       sharesOf,

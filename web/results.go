@@ -9,27 +9,6 @@ import (
 	"rcd/wire"
 )
 
-// resultWord returns the state of a job in the word that a person expects. The state killed alone would also stand
-// for a hold that was released, and for a job that has never started.
-func resultWord(kind, state, code string) string {
-	switch code {
-	case model.EndReleased.String():
-		return "released"
-	case model.EndCancelled.String(), model.EndQueueTimeout.String(), model.EndNoDevice.String(), model.EndDependency.String():
-		return "cancelled"
-	case model.EndPreempted.String(), model.EndRequeued.String():
-		return code
-	case model.EndTimedOut.String():
-		if kind == model.KindHold.String() {
-			return "expired"
-		}
-		return "timed out"
-	}
-	return state
-}
-
-func resultOf(j *wire.Job) string { return resultWord(j.Kind, j.State, j.Code) }
-
 // deviceIDs returns the devices of a job, or those to which a queued one is pinned.
 func deviceIDs(j *wire.Job) []string {
 	if len(j.Devices) > 0 || j.DeviceID == "" {

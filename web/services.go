@@ -36,16 +36,16 @@ func (v *visit) service() (any, error) {
 	owner := v.name == s.Owner && (v.admin() || v.me.Role == model.RoleClient.String())
 	p := servicePage{Service: s, URL: v.addressOf(s)}
 	if !v.stale {
-		p.MayStart = owner && (isOff(s) || s.State == model.ServiceSleeping.String())
+		p.MayStart = owner && (s.Off() || s.Is(model.ServiceSleeping))
 		p.MayRemove = owner || v.admin()
-		p.MayStop = p.MayRemove && !isOff(s)
+		p.MayStop = p.MayRemove && !s.Off()
 	}
-	if s.JobState == "" || s.State == model.ServiceReady.String() {
+	if s.JobState == "" || s.Is(model.ServiceReady) {
 		return p, nil
 	}
 	if view, err := v.JobView(v.ctx, s.Job); err == nil { // the page is useful without it
 		p.Waiting = view.Waiting
-		if owner && (s.State == model.ServiceFailed.String() || s.State == model.ServiceRestarting.String()) {
+		if owner && s.Crashed() {
 			p.LastLines, _ = v.tail(&view.Job)
 		}
 	}
@@ -63,20 +63,15 @@ func (v *visit) addressOf(s *wire.Service) string {
 	return "http://" + v.r.Host + s.Path
 }
 
-// isOff reports whether a service runs again only after a start by its owner.
-func isOff(s *wire.Service) bool {
-	return s.State == model.ServiceStopped.String() || s.State == model.ServiceFailed.String()
-}
-
 // serviceClass returns the class for the state of a service.
-func serviceClass(state string) string {
-	switch state {
-	case model.ServiceReady.String():
-		return "good"
-	case model.ServiceRestarting.String():
-		return "warn"
-	case model.ServiceFailed.String():
+func serviceClass(s *wire.Service) string {
+	switch {
+	case s.Is(model.ServiceFailed):
 		return "bad"
+	case s.Is(model.ServiceRestarting), s.Unready != "":
+		return "warn"
+	case s.Is(model.ServiceReady):
+		return "good"
 	}
 	return "plain"
 }
@@ -86,7 +81,7 @@ func serviceClass(state string) string {
 func (v *visit) overviewServices(ctx context.Context) (first []wire.Service, more int) {
 	all, _ := v.Services(ctx)
 	total := len(all)
-	all = slices.DeleteFunc(all, func(s wire.Service) bool { return s.State == model.ServiceStopped.String() })
+	all = slices.DeleteFunc(all, func(s wire.Service) bool { return s.Is(model.ServiceStopped) })
 	first = all[:min(len(all), servicesOnOverview)]
 	return first, total - len(first)
 }

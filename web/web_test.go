@@ -33,6 +33,9 @@ type fakeAPI struct {
 	change func(r *http.Request) (code string)
 }
 
+// badRequest is a body that the API sends as a refusal with this message.
+type badRequest string
+
 func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	send := func(status int, body any) {
 		w.Header().Set("Content-Type", "application/json")
@@ -45,6 +48,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if byQuery, ok := body.(func(url.Values) any); ok {
 		body = byQuery(r.URL.Query())
 	}
+	refusal, refused := body.(badRequest)
 	switch {
 	case r.Header.Get("Authorization") != "Bearer "+token:
 		send(401, wire.Error{Code: wire.CodeUnauthorized, Message: "the token is invalid"})
@@ -59,6 +63,8 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPost:
 		f.posted = append(f.posted, r.URL.Path)
 		send(200, struct{}{})
+	case refused:
+		send(400, wire.Error{Code: wire.CodeBadRequest, Message: string(refusal)})
 	case !known:
 		send(404, wire.Error{Code: wire.CodeNotFound, Message: "no such " + r.URL.Path})
 	case f.noLeader && r.URL.Query().Get("stale") == "" && !strings.HasSuffix(r.URL.Path, "whoami") && !strings.HasSuffix(r.URL.Path, "status"):
