@@ -94,7 +94,7 @@ func (v *visit) isStopped(j *wire.Job) bool {
 		return client.Terminal(j)
 	}
 	s, err := v.Service(v.ctx, j.Service)
-	return err == nil && isOff(s)
+	return err == nil && s.Off()
 }
 
 func (v *visit) release() (string, error) {
