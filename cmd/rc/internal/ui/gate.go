@@ -3,6 +3,8 @@ package ui
 import (
 	"crypto/rand"
 	"crypto/subtle"
+	"fmt"
+	"html"
 	"io"
 	"net"
 	"net/http"
@@ -81,7 +83,7 @@ func (g *Gate) signIn(w http.ResponseWriter, r *http.Request, code string) {
 	}
 	g.mu.Unlock()
 	if !valid && !g.knows(r) {
-		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, "this address was already used; "+g.command+" has printed another one")
+		explain(w, http.StatusForbidden, "this address was already used, or is from an earlier run; each address works once, so open the last one that "+g.command+" has printed in its terminal")
 		return
 	}
 	http.SetCookie(w, &g.cookie)
@@ -126,8 +128,25 @@ func sameOrigin(r *http.Request) bool {
 	return (origin == "" || origin == "http://"+r.Host) && slices.Contains([]string{"", "none", "same-origin"}, site)
 }
 
-// forbid sends an error in the format of the API.
+// explain sends a message to a browser, as a page that needs no other request.
+func explain(w http.ResponseWriter, status int, message string) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	if !strings.HasPrefix(message, "rc ") {
+		message = strings.ToUpper(message[:1]) + message[1:]
+	}
+	_, _ = fmt.Fprintf(w, `<!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">
+<title>Not signed in · rc</title><main style="font: 16px/1.5 system-ui, sans-serif; max-width: 36em; margin: 3em auto; padding: 0 1em">
+<h1>Not signed in</h1><p role="alert">%s.</p></main></html>`, html.EscapeString(message))
+}
+
+// forbid sends an error as a page if the request asks for one, and otherwise in the format of the API.
 func forbid(w http.ResponseWriter, r *http.Request, status int, code, message string) {
+	if strings.Contains(r.Header.Get("Accept"), "text/html") {
+		explain(w, status, message)
+		return
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_, _ = w.Write(wire.Error{Code: code, Message: message}.ServiceBody(r.UserAgent()))

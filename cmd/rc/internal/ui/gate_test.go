@@ -7,6 +7,34 @@ import (
 	"testing"
 )
 
+func TestABrowserIsRefusedWithAPageAndAProgramWithJSON(t *testing.T) {
+	g := NewGate(http.NotFoundHandler(), func(string) {})
+	code, _ := g.Access()
+	for _, test := range []struct {
+		name, path, accept string
+		status             int
+		kind, text         string
+	}{
+		{"first use", "/?code=" + code, "text/html", 200, "text/html", "Continue"},
+		{"second use", "/?code=" + code, "text/html", 403, "text/html", "the last one that rc ui has printed"},
+		{"earlier run", "/?code=OLD", "*/*", 403, "text/html", "the last one that rc ui has printed"},
+		{"bookmark", "/jobs/j-1", "text/html,*/*;q=0.8", 401, "text/html", "rc ui has printed"},
+		{"program", "/v1/jobs", "application/json", 401, "application/json", `"unauthorized"`},
+	} {
+		r := httptest.NewRequest("GET", "http://127.0.0.1"+test.path, nil)
+		r.Header.Set("Accept", test.accept)
+		w := httptest.NewRecorder()
+		g.ServeHTTP(w, r)
+		kind, body := w.Header().Get("Content-Type"), w.Body.String()
+		if w.Code != test.status || !strings.HasPrefix(kind, test.kind) || !strings.Contains(body, test.text) {
+			t.Errorf("%s: %d %s %s, want %d %s with %q", test.name, w.Code, kind, body, test.status, test.kind, test.text)
+		}
+		if next, token := g.Access(); strings.Contains(body, next) || strings.Contains(body, token) {
+			t.Errorf("%s: the response contains a secret: %s", test.name, body)
+		}
+	}
+}
+
 // Every account of the machine and every web page in its browsers can send requests to 127.0.0.1.
 func TestGateRefusesOtherPagesAndAccounts(t *testing.T) {
 	passed := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
