@@ -5,8 +5,11 @@ import (
 	"net/http"
 	"strings"
 	"time"
+	"unicode"
 
 	"rcd/client"
+	"rcd/internal/pki"
+	"rcd/internal/textfile"
 )
 
 const (
@@ -18,8 +21,10 @@ const (
 
 // signInForm is the data of the sign-in page.
 type signInForm struct {
-	Next  string // where to continue
-	Wrong bool   // the last token was refused
+	Next     string // where to continue
+	Wrong    bool   // the last token was refused
+	JoinCode bool   // a join code was entered instead of a token
+	Refusal  string // why the last token, which is valid, has no access here
 }
 
 // signIn stores a token in the browser if it is valid. The form also accepts the token as a line
@@ -27,21 +32,36 @@ type signInForm struct {
 func (d *dashboard) signIn(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	token := strings.TrimSpace(r.PostFormValue("token"))
-	token = strings.Trim(strings.TrimPrefix(strings.TrimPrefix(token, "export "), "RC_TOKEN="), `'"`)
+	token = textfile.Token(strings.Trim(strings.TrimPrefix(strings.TrimPrefix(token, "export "), "RC_TOKEN="), `'"`))
 	next := r.PostFormValue("next")
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.HasPrefix(next, `/\`) {
 		next = "/"
+	}
+	askAgain := func(status int, form signInForm) {
+		form.Next = next
+		d.render(w, r, status, "sign-in.html", frame{Title: "Sign in", Data: form})
+	}
+	switch {
+	case pki.ContainsInvitation(token):
+		askAgain(http.StatusUnauthorized, signInForm{JoinCode: true})
+		return
+	case strings.ContainsFunc(token, unicode.IsControl): // no request could carry it
+		askAgain(http.StatusUnauthorized, signInForm{Wrong: true})
+		return
 	}
 	c, err := d.Connect(r, client.Options{Token: token, RetryTimeout: readTimeout})
 	if err == nil {
 		defer c.Close()
 		_, err = identify(r.Context(), c)
 	}
-	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Status == http.StatusUnauthorized {
-		d.render(w, r, http.StatusUnauthorized, "sign-in.html", frame{Title: "Sign in", Data: signInForm{Next: next, Wrong: true}})
+	switch refused, isRefusal := errors.AsType[*client.APIError](err); {
+	case isRefusal && refused.Status == http.StatusUnauthorized:
+		askAgain(refused.Status, signInForm{Wrong: true})
 		return
-	}
-	if err != nil {
+	case isRefusal && refused.Status == http.StatusForbidden:
+		askAgain(refused.Status, signInForm{Refusal: refused.Message})
+		return
+	case err != nil:
 		d.fail(w, r, err)
 		return
 	}

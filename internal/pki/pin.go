@@ -105,6 +105,9 @@ func (v Invitation) Advice() string {
 	return "check that the controllers are running, and that no firewall blocks them; if the addresses in the join code are wrong, " + remedy
 }
 
+// ContainsInvitation reports whether a text has the beginning of an invitation, even of a damaged one.
+func ContainsInvitation(text string) bool { return strings.Contains(text, invitationPrefix) }
+
 // ErrBadInvitation means that a text is not an invitation. The message never contains the text.
 var ErrBadInvitation = errors.New("the join code is incomplete or damaged; copy all of it, from rcj1_ to the end")
 
