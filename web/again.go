@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// repeat is how the owner runs a job again.
+// repeat is how the owner runs a job or an array again.
 type repeat struct {
 	Label   string
 	Command string   // "": rc again refuses the job
@@ -38,6 +38,33 @@ func (v *visit) repeatOf(view *wire.JobView) repeat {
 	case j.Array != "":
 		r.Label = "Run it again, as a single job"
 	}
+	return v.withFlags(r, j)
+}
+
+// repeatOfFailed returns the commands that run the failed members of an array again. It returns none if the history
+// has no such member.
+func (v *visit) repeatOfFailed(a *wire.Array) repeat {
+	failed, err := v.ArrayMembers(v.ctx, a.ID, client.MembersOptions{Result: wire.ArrayFailed, Limit: 1})
+	if err != nil || len(failed.Members) == 0 {
+		return repeat{}
+	}
+	first, err := v.Job(v.ctx, failed.Members[0].JobID)
+	if err != nil {
+		return repeat{}
+	}
+	r := repeat{Label: "Run the failed jobs again", Command: "rc again --failed " + a.ID}
+	if a.Cancelled > 0 {
+		r.Label = "Run the failed and cancelled jobs again"
+	}
+	if !a.Ended() { // rc again would refuse it
+		r.Label += " when the array has ended"
+		r.Command = "rc wait " + a.ID + "; " + r.Command
+	}
+	return v.withFlags(r, first)
+}
+
+// withFlags adds what a command needs to repeat a job, or an array of such jobs.
+func (v *visit) withFlags(r repeat, j *wire.Job) repeat {
 	if j.Hold != "" && v.hasEnded(j.Hold) {
 		r.Command += sameDevices(j)
 	}

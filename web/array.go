@@ -34,8 +34,8 @@ type arrayPage struct {
 	Deleted bool            // the history no longer has all members
 	// HasResults: the person owns the array, and its jobs can have results.
 	HasResults bool
-	// The addresses of other pages, or "".
-	First, Previous, Next, Last string
+	Again      repeat // for the failed members
+	pageLinks
 
 	Columns    []column
 	Unsorted   bool   // not all last lines could be read for the order
@@ -58,7 +58,11 @@ func (v *visit) array() (any, error) {
 	}
 	a := &p.Array
 	v.title, p.Mine = a.ID, v.mine(&wire.Job{Submitter: a.Submitter}) && !v.stale
-	p.HasResults = v.owns(&wire.Job{Submitter: a.Submitter}) && slices.ContainsFunc(p.Members, hasWork)
+	owner := v.owns(&wire.Job{Submitter: a.Submitter})
+	p.HasResults = owner && slices.ContainsFunc(p.Members, hasWork)
+	if owner && a.Failed > 0 {
+		p.Again = v.repeatOfFailed(a)
+	}
 	p.addColumns()
 	if a.Queued > 0 { // the page is useful without it
 		if next, err := v.ArrayMembers(v.ctx, id, client.MembersOptions{Result: wire.ArrayQueued, Limit: 1}); err == nil && len(next.Members) > 0 {

@@ -126,22 +126,20 @@ func (v *visit) readSorted(p *arrayPage, id string, from int) (err error) {
 	if p.sort == byLastLine {
 		p.Unsorted = !v.addLastLines(p, sortedBy(all, columns[0], false))
 	}
-	last := max(len(all)-1, 0) / membersOnPage * membersOnPage
-	from = min(max(from, 0), last) // a filter can match fewer members than at the last refresh
-	shown := sortedBy(all, by, p.descending)[from:min(from+membersOnPage, len(all))]
+	link := func(from int) string {
+		if from == 0 {
+			return p.address("from", "")
+		}
+		return p.address("from", strconv.Itoa(from))
+	}
+	var shown []int
+	shown, _, p.pageLinks = pageOf(sortedBy(all, by, p.descending), from, membersOnPage, link)
 	if p.sort != byLastLine {
 		v.addLastLines(p, slices.Sorted(slices.Values(shown)))
 	}
 	p.Members = nil
 	for _, i := range shown {
 		p.Members = append(p.Members, all[i])
-	}
-	link := func(from int) string { return p.address("from", strconv.Itoa(from)) }
-	if from > 0 {
-		p.First, p.Previous = p.address("from", ""), link(max(from-membersOnPage, 0))
-	}
-	if from < last {
-		p.Next, p.Last = link(from+membersOnPage), link(last)
 	}
 	return nil
 }

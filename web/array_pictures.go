@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"rcd/client"
 	"rcd/wire"
@@ -20,11 +21,14 @@ const picturesOnPage = 12
 // live part, and files.js puts its panel into the page of the array.
 type picturesPage struct {
 	*wire.ArrayMembers
-	Result   wire.ArrayState // the filter, or ""
-	Cursor   string
-	Name     string   // of the picture that the person has chosen, or ""
-	Names    []string // from which the person can choose
-	Pictures []memberPicture
+	Result wire.ArrayState // the filter, or ""
+	Cursor string
+	Name   string   // of the picture that the person has chosen, or ""
+	Names  []string // from which the person can choose
+	// MoreNames: Names has only the first pictures of some member.
+	MoreNames bool
+	Pictures  []memberPicture
+	At        time.Time // of the listing
 }
 
 // memberPicture is a member with its picture, or with why that is missing or may be old.
@@ -33,6 +37,7 @@ type memberPicture struct {
 	inVolume bool
 	preview
 	names []string // of its first pictures
+	more  bool     // it has further ones
 }
 
 func (v *visit) pictures() (any, error) {
@@ -40,7 +45,7 @@ func (v *visit) pictures() (any, error) {
 	if v.fromOtherOrigin() {
 		return nil, redirect(pathOf("arrays", id))
 	}
-	p := &picturesPage{Result: wire.ArrayState(q.Get("result")), Cursor: q.Get("cursor"), Name: q.Get("path")}
+	p := &picturesPage{Result: wire.ArrayState(q.Get("result")), Cursor: q.Get("cursor"), Name: q.Get("path"), At: v.now()}
 	var err error
 	p.ArrayMembers, err = v.ArrayMembers(v.ctx, id, client.MembersOptions{Result: p.Result, Cursor: p.Cursor, Limit: picturesOnPage})
 	if err != nil {
@@ -58,6 +63,7 @@ func (v *visit) pictures() (any, error) {
 	listing.Wait()
 	for _, m := range p.Pictures {
 		p.Names = append(p.Names, m.names...)
+		p.MoreNames = p.MoreNames || m.more
 	}
 	slices.Sort(p.Names)
 	p.Names = slices.Compact(p.Names)
@@ -92,6 +98,7 @@ func (v *visit) pictureOf(member wire.ArrayMember, name string) memberPicture {
 	for _, f := range chooseForPreview(files, ".") {
 		m.names = append(m.names, string(f.Path))
 	}
+	m.more = len(m.names) == shownPictures && len(files) > shownPictures
 	if name == "" && len(m.names) > 0 {
 		name = m.names[0]
 	}

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"rcd/client"
 	"rcd/internal/bundle"
+	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -22,8 +24,8 @@ import (
 const (
 	// maxFlat is the number of files from which a list has one row for each directory.
 	maxFlat = 30
-	// maxFileRows limits the rows of a list.
-	maxFileRows = 500
+	// maxFileRows limits the rows on one page of a list.
+	maxFileRows = 50
 	// maxText limits the preview of a text. A longer one has a preview of its first rows.
 	maxText = 256 << 10
 	// A list has previews of its newest pictures and texts. Each can be a copy on a host.
@@ -44,7 +46,7 @@ type filesPage struct {
 	Job      *wire.Job
 	Ranks    []wire.Job
 	Active   bool
-	At       time.Time
+	At       time.Time // of the listing
 	Here     template.URL
 	Trail    []fileRow // from the top to the path
 	Files    int
@@ -52,9 +54,12 @@ type filesPage struct {
 	Warnings []string
 	Volumes  model.Volumes // the output volumes that the list includes
 	Rows     []fileRow
-	MoreRows int
 	Previews []preview
-	Fetch    string // the command that downloads the path, if that is a directory
+	// Fetch and List are the commands that download and list the path, if that is a directory.
+	Fetch, List string
+
+	pageLinks
+	FirstRow, LastRow, AllRows int // counted from 1
 }
 
 // fileRow is a file, a link, or a directory with the sums of its files.
@@ -92,7 +97,7 @@ func (v *visit) files() (any, error) {
 		return nil, err
 	}
 	p := filesPage{
-		Job: s.job, Ranks: s.ranks, Active: !client.Terminal(s.job), At: v.now(), Here: s.address("", name, false),
+		Job: s.job, Ranks: s.ranks, Active: !client.Terminal(s.job), At: v.now(),
 		Files: len(files), Warnings: warnings, Volumes: s.volumesAt(name),
 	}
 	for at := name; at != "."; at = path.Dir(at) {
@@ -101,12 +106,16 @@ func (v *visit) files() (any, error) {
 	for _, f := range files {
 		p.Bytes += f.Size
 	}
+	link := func(from int) string { return string(s.pageAddress(name, from)) }
 	rows := s.rows(files, name)
-	p.Rows = rows[:min(len(rows), maxFileRows)]
-	p.MoreRows = len(rows) - len(p.Rows)
-	p.Previews = v.previews(s, chooseForPreview(files, name))
+	from, _ := strconv.Atoi(v.r.URL.Query().Get("from"))
+	p.Rows, from, p.pageLinks = pageOf(rows, from, maxFileRows, link)
+	p.Here, p.FirstRow, p.LastRow, p.AllRows = s.pageAddress(name, from), from+1, from+len(p.Rows), len(rows)
+	if from == 0 {
+		p.Previews = v.previews(s, chooseForPreview(files, name))
+	}
 	if len(files) > 0 && string(files[0].Path) != name {
-		p.Fetch = s.fetchCommand(name)
+		p.Fetch, p.List = s.dirCommand("fetch", name), s.dirCommand("files", name)
 	}
 	return p, nil
 }
@@ -118,6 +127,14 @@ func (s *resultSource) address(route, name string, isStored bool) template.URL {
 		address += "&stored"
 	}
 	return template.URL(address)
+}
+
+// pageAddress returns the address of the list of a directory, from a row on.
+func (s *resultSource) pageAddress(dir string, from int) template.URL {
+	if from == 0 {
+		return s.address("", dir, false)
+	}
+	return s.address("", dir, false) + template.URL("&from="+strconv.Itoa(from))
 }
 
 // rows returns the rows for the files at or below dir, which are in their order.
@@ -213,8 +230,11 @@ func (v *visit) previews(s *resultSource, files []resultFile) []preview {
 // readText sets the text of a preview, or why it has none.
 func (v *visit) readText(p *preview, s *resultSource, f resultFile) {
 	data, more, err := s.head(v.ctx, p.Name, f.stored, maxText)
+	data = []byte(textfile.Unmarked(data))
 	if more {
 		data = firstRows(data)
+	} else if !client.Terminal(s.job) {
+		data = withoutUnfinishedCharacter(data)
 	}
 	isText := utf8.Valid(data) && !bytes.Contains(data, []byte{0})
 	switch {
@@ -241,9 +261,22 @@ func firstRows(data []byte) []byte {
 	if end := bytes.LastIndexAny(data, "\n\r"); end > len(data)/2 {
 		return data[:end]
 	}
-	end := len(data) - 1
-	for end > len(data)-utf8.UTFMax && !utf8.RuneStart(data[end]) {
-		end--
+	return data[:lastCharacter(data)]
+}
+
+// withoutUnfinishedCharacter cuts a UTF-8 character of which a job has written only the first bytes so far.
+func withoutUnfinishedCharacter(data []byte) []byte {
+	if last := lastCharacter(data); !utf8.FullRune(data[last:]) {
+		return data[:last]
 	}
-	return data[:end]
+	return data
+}
+
+// lastCharacter returns the position at which the last character of UTF-8 begins, or 0 if there is none.
+func lastCharacter(data []byte) int {
+	at := max(len(data)-1, 0)
+	for at > max(len(data)-utf8.UTFMax, 0) && !utf8.RuneStart(data[at]) {
+		at--
+	}
+	return at
 }

@@ -199,7 +199,7 @@ func TestListsAndPreviewsAreBounded(t *testing.T) {
 	if _, page := b.get("/jobs/j-3/results"); strings.Count(page, "<img") != shownPictures || strings.Count(page, "/download?") != maxFileRows {
 		t.Errorf("%d pictures, %d downloads", strings.Count(page, "<img"), strings.Count(page, "/download?"))
 	}
-	b.shows("/jobs/j-3/results", 200, "And 2 more", "!"+files["big.log"][:maxText])
+	b.shows("/jobs/j-3/results", 200, "Rows 1 to 50 of 52", "!"+files["big.log"][:maxText])
 	b.shows("/jobs/j-3/results?path=big.log", 200, "first rows", "/download?", "xxxx", "!"+files["big.log"][:maxText])
 	b.shows("/jobs/j-3/results?path=binary", 200, "not UTF-8 text")
 

@@ -140,12 +140,12 @@ func (s *resultSource) explain(err error, name string, isStored bool) error {
 	return refusal(http.StatusBadGateway, "%s", s.whyNotOnHost(err))
 }
 
-// fetchCommand returns the command that downloads a directory of results.
-func (s *resultSource) fetchCommand(dir string) string {
+// dirCommand returns rc fetch or rc files for a directory of results.
+func (s *resultSource) dirCommand(verb, dir string) string {
 	if strings.HasPrefix(dir, "-") {
 		dir = "./" + dir
 	}
-	return "rc fetch " + s.job.ID + " " + textfmt.ShellWord(dir)
+	return "rc " + verb + " " + s.job.ID + " " + textfmt.ShellWord(dir)
 }
 
 // copyCommand returns the command that copies a result to the current directory, without

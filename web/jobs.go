@@ -19,8 +19,9 @@ import (
 
 const (
 	jobsOnPage = 50
-	// searchedJobs limits the jobs that a search for a text reads, newest first.
+	// A page of a search for a text ends when it has read searchedJobs, newest first, or has found hitsOnPage.
 	searchedJobs = 2000
+	hitsOnPage   = 100
 	// maxJobsInResponse is the highest limit that the API accepts.
 	maxJobsInResponse = 200
 )
@@ -31,7 +32,7 @@ type jobsPage struct {
 	State, Submitter, Device, Name, Text string // filters
 	States                               []string
 	Next                                 string // address of the next page, or ""
-	Partial                              bool   // the search read only the newest jobs
+	Paged                                bool   // there are earlier or later pages
 }
 
 // jobRow is a row in a list of jobs. If Array is set, it stands for that array, of which Job is a member.
@@ -106,12 +107,14 @@ func (v *visit) jobs() (any, error) {
 		States: []string{"queued", "running", "succeeded", "failed", "killed", "lost"},
 	}
 	o := client.JobsOptions{Limit: jobsOnPage, State: p.State, Submitter: p.Submitter, Device: p.Device, Name: p.Name, Cursor: q.Get("cursor")}
+	var next string
+	var err error
 	if p.Text != "" {
-		err := v.findText(&p, o)
-		return p, err
+		p.Jobs, next, err = v.findText(p.Text, o)
+	} else {
+		p.Jobs, next, err = v.listJobs(v.ctx, o)
 	}
-	rows, next, err := v.listJobs(v.ctx, o)
-	p.Jobs = rows
+	p.Paged = o.Cursor != "" || next != ""
 	if next != "" {
 		q.Set("cursor", next)
 		p.Next = "/jobs?" + q.Encode()
@@ -119,28 +122,41 @@ func (v *visit) jobs() (any, error) {
 	return p, err
 }
 
-// findText adds the jobs that contain the text of a page. An array that contains it is one row. Otherwise its
-// members are searched, because the text may be one of their values.
-func (v *visit) findText(p *jobsPage, o client.JobsOptions) error {
-	text := strings.ToLower(p.Text)
+// findText returns a page of the jobs that contain a text, and the cursor at which the search continues. An array
+// that contains the text is one row. Otherwise its members are searched, because the text may be one of their values.
+func (v *visit) findText(text string, o client.JobsOptions) (rows []jobRow, next string, err error) {
+	text = strings.ToLower(text)
 	isIn := func(fields ...string) bool { return strings.Contains(strings.ToLower(strings.Join(fields, " ")), text) }
-	read, folded := 0, map[string]bool{} // by the ID of each array that was searched
-	o.Limit = maxJobsInResponse
-	return v.EachJob(v.ctx, o, func(j *wire.Job) bool {
+	folded := map[string]bool{} // by the ID of each array that was searched
+	search := func(j *wire.Job) {
 		if _, searched := folded[j.Array]; !searched && j.Array != "" && o.Device == "" {
 			first, err := v.ArrayMembers(v.ctx, j.Array, client.MembersOptions{Limit: 1})
 			folded[j.Array] = err == nil && len(first.Members) > 0 && isIn(j.Array, first.Array.Name, first.Array.Submitter, wholeWords(first.Array.Command))
 			if folded[j.Array] {
-				p.Jobs = append(p.Jobs, jobRow{Job: j, Array: &wire.ListedArray{Array: first.Array, StartedAt: first.Members[0].StartedAt}})
+				rows = append(rows, jobRow{Job: j, Array: &wire.ListedArray{Array: first.Array, StartedAt: first.Members[0].StartedAt}})
 			}
 		}
 		if !folded[j.Array] && isIn(j.ID, j.Name, j.Submitter, j.DeviceID, j.Reason, j.Image, commandText(j)) {
-			p.Jobs = addRow(p.Jobs, jobRow{Job: j}, o)
+			rows = addRow(rows, jobRow{Job: j}, o)
 		}
-		read++
-		p.Partial = read >= searchedJobs
-		return !p.Partial && len(p.Jobs) < 2*jobsOnPage
-	})
+	}
+	o.Limit = maxJobsInResponse
+	for read := 0; read < searchedJobs && len(rows) < hitsOnPage; read += o.Limit {
+		list, _, err := v.JobsSince(v.ctx, o, client.Since{})
+		if err != nil {
+			return nil, "", err
+		}
+		for i := range list.Jobs { // all of them, because a cursor cannot point into a response
+			search(&list.Jobs[i])
+		}
+		if o.Cursor = list.NextCursor; o.Cursor == "" {
+			break
+		}
+	}
+	for i := range rows {
+		rows[i].AtLeast = o.Cursor != ""
+	}
+	return rows, o.Cursor, nil
 }
 
 var jobID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(j-)?[0-9]+$`) })

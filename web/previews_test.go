@@ -1,10 +1,12 @@
 package web
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+	"unicode/utf16"
 
 	"rcd/wire"
 )
@@ -34,11 +36,45 @@ func TestAnEarlyLineBreakDoesNotEndAPreview(t *testing.T) {
 	b.shows("/jobs/j-3/results?path=one.json", 200, "{\n€€", "€</pre>")
 }
 
+// inUTF16 returns a text as PowerShell 5 writes it.
+func inUTF16(text string) string {
+	var data []byte
+	for _, unit := range utf16.Encode([]rune("\uFEFF" + text)) {
+		data = binary.LittleEndian.AppendUint16(data, unit)
+	}
+	return string(data)
+}
+
+func TestAPreviewHasNoByteOrderMarkAndNoBrokenCharacter(t *testing.T) {
+	for _, test := range []struct{ name, data, want string }{
+		{"excel.csv", "\uFEFFstep,größe\r\n1,2\r\n", "\nstep,größe\n1,2\n</pre>"},
+		{"joined.csv", "\uFEFFa\n\uFEFFb", "\na\nb</pre>"},
+		{"colours.log", "\uFEFF\x1b[0mdone", "\ndone</pre>"},
+		{"utf16.txt", inUTF16("größe\r\n完成"), "\ngröße\n完成</pre>"},
+		{"big-endian.txt", "\xfe\xff\x00o\x00k", "\nok</pre>"},
+		{"cut.txt", "\uFEFF" + strings.Repeat("😀", maxText/2), "😀</pre>"},
+		{"cut-utf16.txt", inUTF16(strings.Repeat("😀", maxText/2)), "😀</pre>"}, // between the halves of a pair
+		{"marks.txt", strings.Repeat("\uFEFF", maxText), "This file is empty"},
+		{"mark.txt", "\uFEFF", "This file is empty"},
+	} {
+		_, b := withResults(t, map[string]string{test.name: test.data})
+		b.shows("/jobs/j-3/results?path="+test.name, 200, test.want, `!\ufeff`, "!\uFEFF", "!\uFFFD")
+	}
+}
+
+func TestAPreviewOmitsACharacterThatTheJobIsStillWriting(t *testing.T) {
+	a, b := withResults(t, map[string]string{"train.log": "10 \xe2\x82"})
+	b.shows("/jobs/j-3/results", 200, "not UTF-8 text")
+	a.job.State = "running"
+	b.shows("/jobs/j-3/results", 200, "\n10 </pre>")
+}
+
 func TestFirstRowsEndWithAWholeRowOrCharacter(t *testing.T) {
 	for text, want := range map[string]string{
 		"one\ntwo\nthr":         "one\ntwo",
 		"a\n10%\r20%\r3":        "a\n10%\r20%",
 		"a\nlong line \xe2\x82": "a\nlong line ",
+		"":                      "",
 	} {
 		if got := string(firstRows([]byte(text))); got != want {
 			t.Errorf("%q is cut to %q, want %q", text, got, want)
@@ -105,6 +141,49 @@ func TestAnArrayShowsItsOwnerOnePictureOfEachMemberOnRequest(t *testing.T) {
 		b.shows("/arrays/a-1", 200, "!/pictures", "!rc fetch")
 		b.shows("/arrays/a-1/pictures", 403, "!loss.png")
 	}
+}
+
+func TestAnArraySaysThatItOffersOnlySomePictures(t *testing.T) {
+	_, b := withSweep(t)
+	b.shows("/arrays/a-1/pictures", 200, "!other pictures")
+	files := map[string]string{}
+	for i := range shownPictures + 1 {
+		files[fmt.Sprintf("%d.png", i)] = pngStart
+	}
+	a, b := withResults(t, files)
+	a.bodies["/v1/arrays/a-1/members"] = wire.ArrayMembers{Array: wire.Array{ID: "a-1", Submitter: "ann"}, Members: []wire.ArrayMember{{JobID: "j-3", Work: a.job.Work}}}
+	b.shows("/arrays/a-1/pictures", 200, "other pictures")
+}
+
+func TestResultsThatCanChangeSayWhenTheyWereListed(t *testing.T) {
+	a, b := withSweep(t)
+	for _, path := range []string{"/jobs/j-3/results", "/arrays/a-1/pictures"} {
+		b.shows(path, 200, "!Listed at")
+	}
+	list := a.bodies["/v1/arrays/a-1/members"].(wire.ArrayMembers)
+	list.Array.Running, a.job.State = 1, "running"
+	a.bodies["/v1/arrays/a-1/members"] = list
+	for _, path := range []string{"/jobs/j-3/results", "/arrays/a-1/pictures"} {
+		b.shows(path, 200, "Listed at <time", `data-show="ago"`, "Select Refresh", ">Refresh</a>")
+	}
+}
+
+func TestAnArrayWithFailuresShowsItsOwnerTheCommandThatRepeatsThem(t *testing.T) {
+	a, b := withResults(t, map[string]string{"score": "1"})
+	has := func(array wire.Array, texts ...string) {
+		t.Helper()
+		array.ID, array.Submitter = "a-1", "ann"
+		a.bodies["/v1/arrays/a-1/members"] = wire.ArrayMembers{Array: array, Members: []wire.ArrayMember{{JobID: "j-3"}}}
+		b.shows("/arrays/a-1", 200, texts...)
+	}
+	has(wire.Array{Succeeded: 2}, "!rc again")
+	has(wire.Array{Failed: 1}, "<code>rc again --failed a-1<", "<code>rc again --failed a-1 --resume<")
+	has(wire.Array{Failed: 1, Cancelled: 1}, "failed and cancelled jobs")
+	has(wire.Array{Failed: 1, Running: 1}, "<code>rc wait a-1; rc again --failed a-1<")
+	a.job.Files, a.job.Secrets = true, []string{"HF_TOKEN"}
+	has(wire.Array{Failed: 1}, "<code>rc again --failed a-1 --sync .<", "Set HF_TOKEN", "!--resume")
+	a.bodies["/v1/whoami"] = wire.Whoami{Role: "admin", Name: "bob"}
+	has(wire.Array{Failed: 1}, "!rc again")
 }
 
 func TestThePicturesOfAnArrayStartCopiesOnlyOnRequest(t *testing.T) {

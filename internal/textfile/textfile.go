@@ -27,14 +27,19 @@ const byteOrderMark = "\uFEFF"
 // A line that may contain appended text in another encoding gets a NUL at its start. No reader then
 // takes the whole line for a comment, so Check rejects it.
 func UTF8(data []byte) string {
-	decoded, _, _ := transform.Bytes(encoding.BOMOverride(transform.Nop), data) // damaged UTF-16 becomes U+FFFD
-	text := flagNULLines(unmarked(string(decoded)))
+	text := flagNULLines(Unmarked(data))
 	// UTF-8 that is appended to UTF-16 decodes as Chinese text, and so do its line endings.
 	if end, size := utf8.DecodeLastRuneInString(text); IsUTF16(data) && size > 0 && end > unicode.MaxLatin1 {
 		last := strings.LastIndexAny(text, "\r\n") + 1
 		return text[:last] + appendedFlag + text[last:]
 	}
 	return text
+}
+
+// Unmarked is UTF8 for text that is only displayed: it adds no NUL. Damaged UTF-16 becomes U+FFFD.
+func Unmarked(data []byte) string {
+	decoded, _, _ := transform.Bytes(encoding.BOMOverride(transform.Nop), data) // it reports no errors
+	return unmarked(string(decoded))
 }
 
 // appendedFlag starts the last line of UTF-16 if UTF-8 may have been appended. U+FFFE is not a

@@ -1,13 +1,36 @@
 // Shows the results on the page of a job or an array. A request can start copies on a host, so there is one for each
-// click. A job also has one when its page is first seen, and one when its state changes. There is no timer.
+// click and each step in the history. A job also has one when its page is first seen, and one when its state changes.
+// There is no timer.
 import { showTimes } from "/static/app.js";
 
 const panel = document.getElementById("files");
-let address = `${location.pathname}/results`, listedState, request;
+let listed, request; // listed is the address of the panel and the state of the job at the last request
+
+// The address of the page says what the panel shows: ?files=j-3&files.path=a stands for /jobs/j-3/results?path=a.
+// Parameters stay encoded, because a file's name need not be UTF-8.
+const parametersOf = (url) => url.search.slice(1).split("&").filter(Boolean);
+const isDefault = (parameter) => parameter.endsWith("=") || parameter === "path=.";
+const isOfPanel = (parameter) => /^files[=.]/.test(parameter);
+
+/** Returns the address of this page with a page of results in the panel. */
+function pageWith(link) {
+  const own = parametersOf(location).filter((parameter) => !isOfPanel(parameter));
+  const chosen = parametersOf(link).filter((parameter) => !isDefault(parameter)).map((parameter) => `files.${parameter}`);
+  const isWholeList = link.pathname === `${location.pathname}/results` && !chosen.length; // which a job's page shows anyway
+  const query = isWholeList ? own : [...own, `files=${link.pathname.split("/")[2]}`, ...chosen];
+  return location.pathname + (query.length ? `?${query.join("&")}` : "");
+}
+
+/** Returns the page of results that the address chooses, or "". It is never a download, whose HTML a job has written. */
+function chosenResults() {
+  const id = new URLSearchParams(location.search).get("files") ?? "";
+  if (!/^[ja]-\d+$/.test(id)) return "";
+  const query = parametersOf(location).filter((parameter) => parameter.startsWith("files.")).map((parameter) => parameter.slice("files.".length));
+  return `${id[0] === "j" ? `/jobs/${id}/results` : `/arrays/${id}/pictures`}?${query.join("&")}`;
+}
 
 /** Replaces the contents of the panel with those of a page of results. */
 async function show(next) {
-  request?.abort();
   const { signal } = (request = new AbortController());
   panel.hidden = false;
   panel.setAttribute("aria-busy", "true");
@@ -28,26 +51,35 @@ async function show(next) {
     return;
   }
   const hadFocus = panel.contains(document.activeElement);
-  address = next;
   showTimes(fresh);
   panel.replaceChildren(...fresh.childNodes);
   if (hadFocus) panel.querySelector(".button").focus();
 }
 
-function showIfChanged() {
+/** Makes the panel follow the address of the page and the state of its job. */
+async function showIfChanged() {
   const state = document.getElementById("facts")?.dataset.results;
-  if (!state || state === listedState || document.hidden) return;
-  listedState = state;
-  show(address);
+  const address = chosenResults() || (state ? `${location.pathname}/results` : "");
+  if (document.hidden || listed === `${address} ${state}`) return;
+  listed = `${address} ${state}`;
+  request?.abort();
+  if (address) await show(address);
+  else if (location.pathname.startsWith("/arrays/")) panel.hidden = true; // an array shows its pictures only on request
 }
 
 document.addEventListener("click", (e) => {
   const link = e.target.closest("a[data-files]");
   if (!link || e.ctrlKey || e.metaKey || e.shiftKey) return;
   e.preventDefault();
-  show(link.href);
+  const page = pageWith(link);
+  if (page !== location.pathname + location.search) history.pushState(null, "", page);
+  listed = undefined; // so that Refresh lists again
+  showIfChanged();
 });
 const about = document.getElementById("about"); // of a job
 if (about) new MutationObserver(showIfChanged).observe(about, { childList: true });
 document.addEventListener("visibilitychange", showIfChanged);
-showIfChanged();
+addEventListener("popstate", showIfChanged);
+const opensPanel = chosenResults() !== "";
+await showIfChanged();
+if (opensPanel && scrollY === 0) panel.scrollIntoView({ block: "nearest" });
