@@ -140,10 +140,9 @@ func (v *visit) groups(prefix string) ([]hostGroup, error) {
 
 type devicePage struct {
 	*wire.Describe
+	whatHappened
 	Lanes                template.HTML
 	Out                  []wire.Period // the last times out of service, newest first
-	Steps                []wire.WhyStep
-	Gaps                 []wire.LogGap // among Steps
 	Groups               []deviceGroup // one, with this device
 	Jobs                 []jobRow
 	Free, MayHold, Admin bool
@@ -161,9 +160,7 @@ func (v *visit) device() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if why, err := v.Why(v.ctx, "", id, 10); err == nil {
-		p.Steps, p.Gaps = why.Steps, why.Gaps
-	}
+	p.whatHappened = v.lastSteps(id, 10)
 	for _, d := range timeline.Devices {
 		for _, period := range slices.Backward(d.Periods) {
 			if period.Kind == wire.PeriodOut {

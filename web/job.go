@@ -17,8 +17,7 @@ import (
 // jobPage shows one job.
 type jobPage struct {
 	*wire.JobView
-	Steps   []wire.WhyStep
-	Gaps    []wire.LogGap // among Steps
+	whatHappened
 	Hold    bool
 	Active  bool
 	Mine    bool // the person may stop it
@@ -119,10 +118,7 @@ func (v *visit) job() (any, error) {
 			return nil
 		},
 		func() error {
-			why, err := v.Why(v.ctx, "", j.ID, 20)
-			if err == nil {
-				p.Steps, p.Gaps = why.Steps, why.Gaps
-			}
+			p.whatHappened = v.lastSteps(j.ID, 20)
 			return nil
 		},
 		func() error {

@@ -77,3 +77,22 @@ func TestALongListOfResultsLeadsToEveryFileOnce(t *testing.T) {
 	b.shows(first+"&from=999", 200, "Rows 101 to 101 of 101", `from=100">Refresh`, "!<figure")
 	b.shows("/jobs/j-3/results", 200, "!Rows 1", "!Next")
 }
+
+func TestAHistoryThatIsCutNamesTheCommandForTheRest(t *testing.T) {
+	for want, why := range map[string]wire.Why{
+		"rc why -n 100":  {Steps: make([]wire.WhyStep, 20)},
+		"!rc why -n 100": {Steps: make([]wire.WhyStep, 20), Complete: true},
+		"!rc why -n":     {Steps: make([]wire.WhyStep, 2)}, // the controller has no more
+	} {
+		bodies := lab(1, 1, 1)
+		bodies["/v1/why/j-1"], bodies["/v1/why/box0:gpu0"] = why, why
+		b := open(t, &fakeAPI{bodies: bodies}, false)
+		b.shows("/jobs/j-1", 200, want)
+		b.shows("/devices/box0:gpu0", 200, want)
+	}
+	for first, want := range map[int]string{1: "!Only the last", 2: "Only the last 2 are shown"} {
+		bodies := lab(1, 1, 1)
+		bodies["/v1/jobs/j-1"] = wire.JobView{Job: wire.Job{ID: "j-1", Kind: "job", EarlierAttempts: []wire.Attempt{{Number: first}, {Number: first + 1}}}}
+		open(t, &fakeAPI{bodies: bodies}, false).shows("/jobs/j-1", 200, want)
+	}
+}
