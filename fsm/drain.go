@@ -51,21 +51,18 @@ func (t *txn) hostDrain(b *command.HostDrain) outcome {
 // service_drain.go; below feature level 5, a drain without a deadline replaces them at once.
 // For a host that goes down, see host_shutdown.go.
 func (t *txn) preemptDrained(a *model.Agent) {
-	if shuttingDown(a) || t.meta.Feature < command.LevelResults {
+	if shuttingDown(a) {
 		return
 	}
 	for _, j := range t.LiveJobsOn(a.Host) {
 		j = t.mustJob(j.Number)
-		if j.Serves != nil && !j.Preemptible && t.meta.Feature >= command.LevelServed {
+		switch when := t.drainStop(j, a); {
+		case when == model.StopsToMove:
 			t.beginLeaving(j)
-			continue
-		}
-		if t.keptService(j) != "" && !j.KillRequested {
+		case when == model.StopsAtDeadline, j.KillRequested:
+		case t.keptService(j) != "":
 			t.killJob(j, "host "+a.Host+" is drained", model.KillRelease, false)
-			continue
-		}
-		endless := j.Serves != nil && a.DrainEndUptimeMS == 0
-		if (j.Preemptible || endless) && !j.KillRequested {
+		default:
 			t.stopForDrain(j)
 		}
 	}
@@ -74,20 +71,16 @@ func (t *txn) preemptDrained(a *model.Agent) {
 // stopForDrain stops a job because its host is drained. A job that can return is preempted: it
 // keeps its place, uses no retry, and does not run again if it finishes before the signal.
 func (t *txn) stopForDrain(j *model.Job) {
-	switch {
-	case t.meta.Feature < command.LevelResults || j.Kind != model.KindJob || j.Hold != 0:
+	switch t.drainCause(j) {
+	case model.KillByAgent:
 		t.flagKill(j, model.HostDrained, model.KillByAgent)
-	case j.Serves != nil:
+	case model.KillReplaced:
 		t.flagKill(j, "replaced because of the drain of host "+j.Host, model.KillReplaced)
-	case t.returnsFromDrain(j):
+	case model.KillPreempted:
 		t.killRanks(j, "preempted by the drain of host "+j.Host, model.KillPreempted)
 	default:
 		t.endForDrain(j, model.HostDrained, "host "+j.Host+" drained")
 	}
-}
-
-func (t *txn) returnsFromDrain(j *model.Job) bool {
-	return j.Preemptible || repeatable(j) && t.checkRequeue(j).Code == command.OK
 }
 
 // endForDrain kills a job that cannot return to the queue. With a grace signal, all its ranks save their work together.

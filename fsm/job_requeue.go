@@ -58,8 +58,11 @@ func (t *txn) checkRequeueKind(j *model.Job) outcome {
 }
 
 // checkRequeue rejects requeuing a placed job that could not run again or would lose its work.
-func (t *txn) checkRequeue(j *model.Job) outcome {
-	again := t.againCommand(j)
+func (t *txn) checkRequeue(j *model.Job) outcome { return t.checkRequeueOf(j, t.endedElsewhere(j)) }
+
+// checkRequeueOf is the part of checkRequeue that needs no transaction.
+func (v *View) checkRequeueOf(j *model.Job, endedElsewhere bool) outcome {
+	again := v.againCommand(j)
 	instead := "let it finish, or kill it and use: " + again
 	switch {
 	case pastRequeue(j):
@@ -70,17 +73,17 @@ func (t *txn) checkRequeue(j *model.Job) outcome {
 		return reject(command.NotRequeueable, "job %s has a terminal or reads stdin, and its input cannot be repeated; %s", j.ID(), instead)
 	case j.Requeues >= model.MaxRequeues:
 		return reject(command.NotRequeueable, "job %s was requeued %d times, which is the limit; %s", j.ID(), model.MaxRequeues, instead)
-	case t.endedElsewhere(j):
+	case endedElsewhere:
 		return reject(command.NotRequeueable, "job %s has already ended on another host; %s", j.ID(), instead)
-	case j.Template != nil && startsNoMore(t.Array(j.Array)):
+	case j.Template != nil && startsNoMore(v.Array(j.Array)):
 		return reject(command.NotRequeueable, "job %s would be cancelled, because array %s starts no more jobs; %s", j.ID(), model.ArrayID(j.Array), instead)
 	}
-	for _, each := range t.Ranks(j) {
+	for _, each := range v.Ranks(j) {
 		if pastRequeue(each) || !each.State.Active() {
 			return reject(command.NotRequeueable, "job %s is ending on another host; wait for its end", j.ID())
 		}
 		// An older agent would kill the job without its grace signal, and keep no files for the next attempt.
-		if !scheduler.Supports(t.mustDevice(each.Devices[0]), &model.JobSpec{Requeue: true}) {
+		if !scheduler.Supports(v.mustDevice(each.Devices[0]), &model.JobSpec{Requeue: true}) {
 			return reject(command.NotRequeueable, "job %s runs on host %s, whose version of rcd cannot requeue it; upgrade the host, or kill the job and use: %s", j.ID(), each.Host, again)
 		}
 	}

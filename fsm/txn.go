@@ -173,8 +173,8 @@ func (t *txn) mustLease(number uint64) *model.Lease {
 	return must(t.leases.get(number), "a referenced lease does not exist")
 }
 
-func (t *txn) mustDevice(id string) *model.Device {
-	return must(t.devices.get(id), "a referenced device does not exist")
+func (v *View) mustDevice(id string) *model.Device {
+	return must(v.devices.get(id), "a referenced device does not exist")
 }
 
 func must[V any](row *V, invariant string) *V {
