@@ -132,6 +132,7 @@ POST   /v1/devices/{id}/fault          role   role   role   ok     host   role  
 DELETE /v1/devices/{id}                role   role   role   role   role   role   ok
 GET    /v1/hosts                       ok     ok     ok     role   role   role   ok
 DELETE /v1/hosts/{id}                  role   role   role   role   role   role   ok
+GET    /v1/hosts/{id}/drain            ok     ok     ok     role   role   role   ok
 POST   /v1/hosts/{id}/drain            role   role   role   role   role   role   ok
 POST   /v1/hosts/{id}/undrain          role   role   role   role   role   role   ok
 POST   /v1/racks/{id}/drain            role   role   role   role   role   role   ok

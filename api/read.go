@@ -319,7 +319,7 @@ func (s *server) jobView(ctx context.Context, v *view, job *model.Job, who Ident
 	s.addContacts(ctx, v, job)
 	out := wire.JobView{
 		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waitingSeenBy(who, job),
-		SharedAccount: v.sharesAccount(job), RetryAt: v.retryAt(job),
+		SharedAccount: v.sharesAccount(job), RetryAt: v.retryAt(job), Drain: v.jobDrain(job),
 	}
 	out.NoContactSince, out.LastContactUnknown = v.noContactSince(job)
 	out.Job.Cards = v.cardsOf(job)

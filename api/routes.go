@@ -236,8 +236,12 @@ func (s *server) fleetRoutes() []route {
 			summary:  "Remove a host and its devices from the cluster.",
 			response: wire.Retired{}, codes: []command.Code{wire.CodeNotFound, command.DeviceBusy},
 		}, {
+			pattern: "GET /v1/hosts/{id}/drain", role: model.RoleViewer, show: (*view).drainPlan,
+			summary:  "List a host's jobs with what its drain does to each, or what a new drain would do.",
+			response: wire.DrainPlan{}, codes: []command.Code{wire.CodeNotFound},
+		}, {
 			pattern: "POST /v1/hosts/{id}/drain", role: model.RoleAdmin, write: change(s.drain),
-			summary: "Place no new jobs on a host. Its jobs continue until they end or until the deadline.",
+			summary: "Place no new jobs on a host. Preemptible jobs and services leave it, and other jobs continue until the deadline.",
 			request: wire.DrainRequest{}, optional: true, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "POST /v1/hosts/{id}/undrain", role: model.RoleAdmin, write: s.undrain,

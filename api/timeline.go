@@ -60,6 +60,7 @@ func (v *view) timeline(r *http.Request, _ Identity) (any, error) {
 			}
 		}
 		v.endAtPreemption(&p, j)
+		v.endAtDrain(&p, j)
 		add(l.Devices, p)
 	}
 	v.addExpected(to, add)
@@ -92,6 +93,9 @@ func periodOf(j *model.Job, startMS int64) wire.Period {
 	}
 	if j.Kind == model.KindHold {
 		p.Kind, p.Reason = wire.PeriodHold, j.Note
+	}
+	if j.Hosts > 1 {
+		p.Hosts, p.Rank = int(j.Hosts), int(j.Rank)
 	}
 	if j.InArray() {
 		p.Array = model.ArrayID(j.Array)

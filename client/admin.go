@@ -35,9 +35,15 @@ type DrainOptions struct {
 	Deadline   *time.Duration // time limit for the running jobs, in whole seconds (rounded up); 0: stop them now
 }
 
-// Drain stops starting jobs on a host; for admins. Running jobs continue.
+// Drain stops starting jobs on a host; for admins. DrainPlan reports which running jobs it stops.
 func (c *Client) Drain(ctx context.Context, host string, o DrainOptions) error {
 	return c.drain(ctx, "/v1/hosts/"+url.PathEscape(host), o)
+}
+
+// DrainPlan returns what the drain of a host does to its jobs, or what a new drain would do.
+// Controllers before version 0.11.0 refuse the request.
+func (c *Client) DrainPlan(ctx context.Context, host string) (*wire.DrainPlan, error) {
+	return get[wire.DrainPlan](ctx, c, "/v1/hosts/"+url.PathEscape(host)+"/drain")
 }
 
 // DrainRack is Drain for all hosts that are in a rack now. It drains all of them or none.

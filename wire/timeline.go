@@ -24,7 +24,7 @@ type Period struct {
 	Kind  PeriodKind `json:"kind"`
 	Start time.Time  `json:"start"`
 	// End is omitted for what continues now without a time limit. For a running job with a limit, it is
-	// the latest end.
+	// the latest end. The deadline of a drain, plus the job's grace period, is also a limit.
 	End       *time.Time `json:"end,omitempty"`
 	JobID     string     `json:"job_id,omitempty"`
 	Array     string     `json:"array,omitempty"` // of which the job is a member
@@ -35,6 +35,9 @@ type Period struct {
 	IdleSince   *time.Time `json:"idle_since,omitempty"`
 	Name        string     `json:"name,omitempty"` // of the job
 	Preemptible bool       `json:"preemptible,omitempty"`
+	// Hosts and Rank are as in Job.
+	Hosts int `json:"hosts,omitempty"`
+	Rank  int `json:"rank,omitempty"`
 	// PreemptedFor is the job for which this one is expected to be stopped by End.
 	PreemptedFor string `json:"preempted_for,omitempty"`
 	// Attempt is set, from 1, if the job returned to the queue after this period. The last five are known.
