@@ -189,6 +189,7 @@ type hostPage struct {
 	hostGroup
 	Storage hostDisks
 	Jobs    []wire.Job
+	Plan    *wire.DrainPlan // nil unless the host is being drained
 	Lanes   template.HTML
 	Admin   bool
 }
@@ -218,6 +219,9 @@ func (v *visit) host() (any, error) {
 	}
 	fitToActivity(timeline)
 	p.Lanes = lanes(timeline, v.name)
+	if p.Drain != nil {
+		p.Plan, _ = v.DrainPlan(v.ctx, name) // the page is useful without it
+	}
 	for _, id := range p.Host.Jobs {
 		if j, err := v.Job(v.ctx, id); err == nil { // it may have been deleted since
 			p.Jobs = append(p.Jobs, *j)

@@ -107,8 +107,8 @@ func (v *visit) job() (any, error) {
 		p.Env = append(p.Env, name)
 	}
 	slices.Sort(p.Env)
-	if end := j.LatestEnd(); !end.IsZero() && p.Active {
-		p.Left, p.Done = &end, percent(int64(v.now().Sub(*j.StartedAt)/time.Second), j.MaxRuntimeSeconds)
+	if end := view.LatestEnd(); !end.IsZero() && j.StartedAt != nil && p.Active {
+		p.Left, p.Done = &end, percent(int64(v.now().Sub(*j.StartedAt)), int64(end.Sub(*j.StartedAt)))
 	}
 	p.Outputs, p.MoreOutputs = outputPanels(view)
 	p.Owner, p.HasResults = v.owns(j), hasResults(j) || hasOutputVolume(j)

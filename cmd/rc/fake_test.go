@@ -127,6 +127,7 @@ func newController(host string) *controller {
 	mux.HandleFunc("POST /v1/backup/restore", restoreBackup)
 	mux.HandleFunc("GET /v1/devices", c.devices)
 	mux.HandleFunc("POST /v1/hosts/{id}/{drain}", c.drain)
+	mux.HandleFunc("GET /v1/hosts/{id}/drain", c.drainPlan)
 	mux.HandleFunc("PATCH /v1/settings", setSettings)
 	mux.HandleFunc("POST /v1/quotas", setQuota)
 	c.serveServices(mux)

@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/jepsen/staterows"
 	"rcd/relay"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -161,6 +162,21 @@ func (c *controller) drain(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.drained[host] = request
+}
+
+// drainPlan reports that the job on box is stopped at the deadline, if the drain has one.
+func (c *controller) drainPlan(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	plan := wire.DrainPlan{Drain: &wire.Drain{}}
+	if request := c.drained[r.PathValue("id")]; request != nil && request.DeadlineSeconds != nil {
+		plan.Drain.Deadline = &time.Time{}
+	}
+	plan.Jobs = []wire.DrainedJob{{
+		Job:    wire.Job{ID: "j-41", Submitter: "ann@box"},
+		Effect: model.DrainEffect{When: model.StopsAtDeadline, Then: model.DrainEnds},
+	}}
+	_ = json.NewEncoder(w).Encode(plan)
 }
 
 // devices returns the devices. After a drain with a deadline, the jobs of the host have ended.

@@ -55,6 +55,36 @@ func Remaining(devices []wire.DeviceView, withHosts bool) string {
 	return strings.Join(jobs, ", ")
 }
 
+// StoppedLines says which jobs the drains of some hosts stop, and when. Jobs with the same fate share
+// a line.
+func StoppedLines(plans []*wire.DrainPlan) (lines []string) {
+	var effects []string
+	jobs := map[string][]string{} // by element of effects
+	for _, plan := range plans {
+		for _, j := range plan.Jobs {
+			if !plan.Stops(j) {
+				continue
+			}
+			effect, name := plan.EffectText(j), textfmt.Owned(j.Job.Submitter, j.Job.Kind, j.Job.ID)
+			if j.Job.Service != "" {
+				name += " (service " + j.Job.Service + ")"
+			}
+			if jobs[effect] == nil {
+				effects = append(effects, effect)
+			}
+			jobs[effect] = append(jobs[effect], name)
+		}
+	}
+	for _, effect := range effects {
+		subject := strings.Join(jobs[effect], ", ")
+		if len(jobs[effect]) > 1 {
+			subject = "each of " + subject
+		}
+		lines = append(lines, subject+" "+effect)
+	}
+	return lines
+}
+
 // DrainedHosts returns one device of each drained host.
 func DrainedHosts(devices []wire.DeviceView) (first []wire.DeviceView) {
 	for _, d := range devices {

@@ -1,8 +1,11 @@
 package admin
 
 import (
+	"slices"
 	"testing"
+	"time"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -16,5 +19,22 @@ func TestADrainNamesEachRemainingJobOnce(t *testing.T) {
 		if got := Remaining(devices, withHosts); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestADrainNamesOnlyTheJobsThatItStops(t *testing.T) {
+	drained := func(id string, when model.DrainStop) wire.DrainedJob {
+		return wire.DrainedJob{Job: wire.Job{ID: id, Submitter: "ann"}, Effect: model.DrainEffect{When: when, Then: model.DrainRequeues}}
+	}
+	got := StoppedLines([]*wire.DrainPlan{
+		{Drain: &wire.Drain{}, Jobs: []wire.DrainedJob{drained("j-1", model.StopsAtDeadline), drained("j-2", model.StopsAlready)}},
+		{Drain: &wire.Drain{Deadline: &time.Time{}}, Jobs: []wire.DrainedJob{drained("j-3", model.StopsAtDeadline), drained("j-4", model.StopsAlready)}},
+	})
+	want := []string{
+		"each of ann's job j-2, ann's job j-4 is being stopped, and returns to the queue",
+		"ann's job j-3 is stopped at the deadline, and returns to the queue",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -90,7 +90,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		waiting = waitsFor(d)
 	}
 	if !client.Terminal(job) {
-		end := job.LatestEnd()
+		end := d.LatestEnd()
 		endsBy = human.FullTime(&end)
 	}
 	noContact := human.Ago(d.NoContactSince, now)
@@ -149,6 +149,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"started", human.Ago(job.StartedAt, now)},
 		{"duration", RunDuration(job, now)},
 		{"ends by", endsBy},
+		{"drain", drainText(d)},
 		{"idle", IdleText(job, now)},
 		{"session", sessionText(job)},
 		{"exit code", exitText(job)},
@@ -183,6 +184,18 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		_, _ = fmt.Fprintf(w, "and %d more: rc jobs --all --hold %s\n", d.MoreInside, d.Job.ID)
 	}
 	return err
+}
+
+// drainText describes the drain that affects a job, or returns "".
+func drainText(d *JobDescription) string {
+	if d.Drain == nil {
+		return ""
+	}
+	text := "host " + d.Drain.Host + " is being drained"
+	if deadline := d.Drain.Drain.Deadline; deadline != nil {
+		text += " with the deadline " + human.FullTime(deadline)
+	}
+	return text + "; the " + d.Job.Kind + " " + d.Drain.EffectText(&d.Job)
 }
 
 // filesText returns the size of the files with which a job starts, and how to fetch them.
