@@ -113,3 +113,27 @@ func TestARefusalIsShownUnlessTheFormsWorkIsDone(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatedHoldInAClusterWithoutGPUsIsTheSameRequest(t *testing.T) {
+	accepted := map[string]string{} // selectors by request ID
+	api := &fakeAPI{bodies: lab(1, 1, 1), change: func(r *http.Request) string {
+		var in struct{ Selector string }
+		_ = json.NewDecoder(r.Body).Decode(&in)
+		id := r.Header.Get(wire.HeaderRequestID)
+		if earlier, known := accepted[id]; known && earlier != in.Selector {
+			return "idempotency_key_reused"
+		}
+		if in.Selector == anyGPU {
+			return "no_matching_device"
+		}
+		accepted[id] = in.Selector
+		return ""
+	}}
+	b := open(t, api, false)
+	b.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	for range 2 {
+		if status, page := b.post("/holds", url.Values{"request": {"one"}, "hours": {"1"}}); status != http.StatusSeeOther || len(accepted) != 1 {
+			t.Errorf("status %d after the requests %v, want the page of one hold\n%s", status, accepted, page)
+		}
+	}
+}

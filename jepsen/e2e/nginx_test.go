@@ -9,9 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,8 +20,6 @@ import (
 	"time"
 
 	"rcd/jepsen/addr"
-
-	"golang.org/x/net/websocket"
 )
 
 // nginx starts nginx with the given http block, which must listen on addr, and waits until it
@@ -136,43 +132,17 @@ func TestRcWorksThroughNginx(t *testing.T) {
 			rc("", 0, "release", hold)
 			rc("", 0, "wait", hold)
 			if name == "documented" {
-				dashboardIsLive(t, addr, trust)
+				c.dashboardWorksThrough(t, "https://"+addr, trust)
 			}
 		})
 	}
 }
 
-// dashboardIsLive signs in like a browser, and waits for the first message of the overview.
-func dashboardIsLive(t *testing.T, addr string, trust *tls.Config) {
+// dashboardWorksThrough uses the whole dashboard at the origin of a proxy with TLS.
+func (c *Cluster) dashboardWorksThrough(t *testing.T, origin string, trust *tls.Config) {
 	t.Helper()
-	browser := &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: trust},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-	defer browser.CloseIdleConnections()
-	resp, err := browser.PostForm("https://"+addr+"/sign-in", url.Values{"token": {AdminToken}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	config, err := websocket.NewConfig("wss://"+addr+"/live", "https://"+addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	config.TlsConfig = trust
-	for _, c := range resp.Cookies() {
-		if !c.Secure {
-			t.Errorf("a browser would send the cookie %s without TLS", c.Name)
-		}
-		config.Header.Add("Cookie", c.Name+"="+c.Value)
-	}
-	live, err := config.DialContext(t.Context())
-	if err != nil {
-		t.Fatalf("%v, after the sign-in: %s", err, resp.Status)
-	}
-	defer live.Close()
-	var first struct{ Event string }
-	if err := errors.Join(live.SetDeadline(time.Now().Add(time.Minute)), websocket.JSON.Receive(live, &first)); err != nil || first.Event == "" {
-		t.Errorf("no live data: %+v %v", first, err)
-	}
+	zoe, token := c.personalDesk(t, "client", "zoe")
+	v := newVisitor(t, origin, trust)
+	v.signIn(token)
+	v.usesEverything(zoe.createSubjects("zoe"))
 }
