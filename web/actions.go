@@ -27,12 +27,13 @@ type newHoldPage struct {
 	Request  string // ID, so that a double click takes one device
 	Device   string // selected
 	Free     []string
-	HasParts bool // a GPU of the cluster is divided
+	HasParts bool   // a GPU of the cluster is divided
+	Refusal  string // why the page has no form, or ""
 }
 
 func (v *visit) newHold() (any, error) {
 	v.title = "Hold a device"
-	p := newHoldPage{Device: v.r.URL.Query().Get("device"), Request: client.NewRequestID()}
+	p := newHoldPage{Device: v.r.URL.Query().Get("device"), Request: client.NewRequestID(), Refusal: v.whyNoHold()}
 	devices, err := v.Devices(v.ctx)
 	for _, d := range devices {
 		p.HasParts = p.HasParts || d.PartOf != ""
@@ -169,8 +170,8 @@ func (v *visit) hold() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if v.name == "" {
-		return "", badForm("Your token has no name, so a hold would have no owner. Ask an administrator for a token with your name.")
+	if why := v.whyNoHold(); why != "" {
+		return "", badForm(why)
 	}
 	vram, err := typed.Size(cmp.Or(strings.TrimSpace(v.r.PostFormValue("vram")), "0"))
 	if err != nil {

@@ -46,7 +46,7 @@ type devicesPage struct {
 func (v *visit) devices() (any, error) {
 	v.title = "Devices"
 	q := v.r.URL.Query()
-	p := devicesPage{Text: strings.TrimSpace(q.Get("q")), OnlyFree: q.Get("free") != "", MayHold: v.me.Role != "viewer" && !v.stale}
+	p := devicesPage{Text: strings.TrimSpace(q.Get("q")), OnlyFree: q.Get("free") != "", MayHold: v.mayHold()}
 	var hosts, shown []hostGroup
 	var timeline *wire.Timeline
 	var troubles map[string]string
@@ -91,6 +91,21 @@ func (v *visit) devices() (any, error) {
 	p.Racks = byRack(shown, hosts)
 	return p, nil
 }
+
+// whyNoHold returns why the person cannot hold a device now, or "".
+func (v *visit) whyNoHold() string {
+	switch {
+	case !v.admin() && v.me.Role != model.RoleClient.String():
+		return "A token with the " + v.me.Role + " role cannot hold devices. Ask an administrator for a token with the client role."
+	case v.name == "":
+		return "Your token has no name, so a hold would have no owner. Ask an administrator for a token with your name."
+	case v.stale:
+		return "Devices cannot be held until the controllers have a leader."
+	}
+	return ""
+}
+
+func (v *visit) mayHold() bool { return v.whyNoHold() == "" }
 
 // canTake reports whether the dashboard suggests a hold on a device.
 func canTake(d *wire.DeviceView) bool {
@@ -151,7 +166,7 @@ type devicePage struct {
 func (v *visit) device() (any, error) {
 	id := v.r.PathValue("id")
 	v.title = id
-	p := devicePage{Admin: v.admin() && !v.stale, MayHold: v.me.Role != "viewer" && !v.stale}
+	p := devicePage{Admin: v.admin() && !v.stale, MayHold: v.mayHold()}
 	var timeline *wire.Timeline
 	err := inParallel(
 		into(v, &p.Describe, func(ctx context.Context) (*wire.Describe, error) { return v.Describe(ctx, id) }),
@@ -172,6 +187,7 @@ func (v *visit) device() (any, error) {
 	for i := range p.RecentJobs {
 		p.Jobs = addRow(p.Jobs, jobRow{Job: &p.RecentJobs[i], AtLeast: true}, client.JobsOptions{})
 	}
+	p.Jobs = v.joinRanks(v.ctx, p.Jobs, "")
 	only := []wire.DeviceView{p.DeviceView}
 	p.Groups = v.activityOf(only, timeline).groupsOf(only, v.now())
 	if timeline, err = v.Timeline(v.ctx, "24h", id); err != nil {

@@ -44,6 +44,8 @@ type jobRow struct {
 	Earlier int
 	AtLeast bool
 	All     string
+
+	lowerRanks []wire.Job // of a multi-node Job, in the order of the list; see joinRanks
 }
 
 // addRow appends a row, unless an earlier one has a job of the same service. A list of the jobs with one name has
@@ -51,6 +53,9 @@ type jobRow struct {
 func addRow(rows []jobRow, row jobRow, o client.JobsOptions) []jobRow {
 	j := row.Job
 	if j.IsTransfer() {
+		return rows
+	}
+	if addRank(rows, j) {
 		return rows
 	}
 	if j.Service == "" || j.Kind != model.KindJob.String() || o.Name != "" {
@@ -63,9 +68,7 @@ func addRow(rows []jobRow, row jobRow, o client.JobsOptions) []jobRow {
 		row.All = "/jobs?" + url.Values{"name": {cmp.Or(j.Name, j.Service)}, "submitter": {j.Submitter}}.Encode()
 		return append(rows, row)
 	}
-	if shown := rows[at].Job; j.Rank < shown.Rank && j.SubmittedAt.Equal(shown.SubmittedAt) {
-		rows[at].Job = j // a lower rank of the same job
-	} else if j.Rank == 0 {
+	if j.Rank == 0 {
 		rows[at].Earlier++
 	}
 	return rows
@@ -96,7 +99,11 @@ func (v *visit) listJobs(ctx context.Context, o client.JobsOptions) (rows []jobR
 	for i := range rows {
 		rows[i].AtLeast = o.Cursor != ""
 	}
-	return rows, o.Cursor, nil
+	listsAllRanks := o.State == "" && o.Device == ""
+	if last := len(rows) - 1; listsAllRanks && o.Cursor != "" && last > 0 && rows[last].lacksRanks() {
+		rows = rows[:last] // the next page has its other ranks, and so its row
+	}
+	return v.joinRanks(ctx, rows, o.State), o.Cursor, nil
 }
 
 func (v *visit) jobs() (any, error) {
@@ -156,7 +163,7 @@ func (v *visit) findText(text string, o client.JobsOptions) (rows []jobRow, next
 	for i := range rows {
 		rows[i].AtLeast = o.Cursor != ""
 	}
-	return rows, o.Cursor, nil
+	return v.joinRanks(v.ctx, rows, o.State), o.Cursor, nil
 }
 
 var jobID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(j-)?[0-9]+$`) })

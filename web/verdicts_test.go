@@ -1,6 +1,7 @@
 package web
 
 import (
+	"strings"
 	"testing"
 
 	"rcd/wire"
@@ -79,4 +80,41 @@ func TestATypoInTheFilterOfTheLogLeavesTheClusterPageInPlace(t *testing.T) {
 	b := open(t, &fakeAPI{bodies: bodies}, false)
 	b.reads(map[string][]string{"/cluster?kind=jbo": {refusal, "c1 leader", "box0 ready", "!No matching entries"}})
 	b.shows("/cluster?kind=jbo", 200, `name="kind" value="jbo"`)
+}
+
+func TestFormsAreShownOnlyToThoseWhoCanUseThem(t *testing.T) {
+	const hold, link = `action="/holds"`, `href="/holds/new`
+	for name, c := range map[string]struct {
+		who      wire.Whoami
+		noLeader bool
+		mayHold  bool
+	}{
+		"client":          {who: wire.Whoami{Role: "client", Name: "bob"}, mayHold: true},
+		"viewer":          {who: wire.Whoami{Role: "viewer", Name: "ann"}},
+		"nameless client": {who: wire.Whoami{Role: "client"}},
+		"no leader":       {who: wire.Whoami{Role: "admin", Name: "ann"}, noLeader: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bodies := lab(1, 1, 1)
+			status := bodies["/v1/status"].(wire.Status)
+			status.Devices = wire.DeviceCounts{Total: 1, Free: 1}
+			bodies["/v1/whoami"], bodies["/v1/status"] = c.who, status
+			bodies["/v1/devices/box0:gpu0/describe"] = wire.Describe{DeviceView: wire.DeviceView{Device: wire.Device{ID: "box0:gpu0", Host: "box0", State: "ready"}}}
+			bodies["/v1/hosts/box0/drain"] = wire.DrainPlan{}
+			b := open(t, &fakeAPI{bodies: bodies, noLeader: c.noLeader}, false)
+			if c.mayHold {
+				b.shows("/holds/new", 200, hold)
+				b.shows("/devices/box0:gpu0", 200, link)
+			} else {
+				for _, path := range []string{"/", "/devices", "/devices/box0:gpu0", "/holds/new?device=box0:gpu0"} {
+					b.shows(path, 200, "!"+hold, "!"+link)
+				}
+			}
+			for _, path := range []string{"/", "/cluster", "/hosts/box0", "/hosts/box0/drain", "/devices/box0:gpu0", "/jobs/j-1"} {
+				if _, page := b.get(path); strings.Contains(page, `method="post"`) {
+					t.Errorf("%s has a form", path)
+				}
+			}
+		})
+	}
 }

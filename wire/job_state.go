@@ -37,6 +37,12 @@ func (j *Job) LatestEnd() time.Time {
 	return j.StartedAt.Add(time.Duration(j.MaxRuntimeSeconds) * time.Second)
 }
 
+// FirstRankID returns the ID of the job's rank 0, which stands for the whole multi-node job.
+func (j *Job) FirstRankID() string {
+	number, _ := model.ParseJobID(j.ID)
+	return model.JobID(number - uint64(j.Rank))
+}
+
 // IsTransfer reports whether the job only copies files, or is a connection of rc ssh or rc forward.
 // Lists for people omit such jobs.
 func (j *Job) IsTransfer() bool { return isTransfer(j.Kind, j.Hold, j.Command) }
