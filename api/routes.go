@@ -376,8 +376,8 @@ func (s *server) edgeRoutes() []route {
 	routes := []route{
 		{
 			pattern: "GET /v1/status", role: model.RoleViewer, read: admitted(peerRequestBytes, s.status), local: true, class: quick,
-			summary:  "Show whether the cluster is healthy, what needs an operator, and whether devices are free. Every controller responds, even without a leader.",
-			response: wire.Status{}, codes: []command.Code{wire.CodeNotInCluster, wire.CodeHalted},
+			summary: "Show whether the cluster is healthy, what needs an operator, and whether devices are free. Every controller responds, even without a leader.",
+			query:   staleParams, response: wire.Status{}, codes: []command.Code{wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
 			pattern: "GET /v1/jobs/{id}/tty/out", role: model.RoleViewer, read: within(s.readers, s.ttyOut), class: exempt,
 			summary: "Read the stdout of your job with a terminal or a pipe as plain bytes, from the beginning. The attach route includes stderr and can resume.",

@@ -48,6 +48,10 @@ const (
 
 // status reports the condition of the cluster. Every controller can respond, also without a leader.
 func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) error {
+	stale, err := parseStale(r)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), statusWithin)
 	defer cancel()
 	// A controller without power uses up all of its time, and the leader must still be asked then.
@@ -68,7 +72,10 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 	}
 
 	within := statusWithin
-	if waitsForReplay(peers) {
+	switch {
+	case stale && s.backend.Leader().ID == "":
+		within = 0
+	case waitsForReplay(peers):
 		within = replayWithin
 	}
 	v, err := s.viewWithin(ctx, within, ReadOptions{Contacts: true})

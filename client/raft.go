@@ -54,9 +54,10 @@ func hasLeader(seen *wire.RaftPeers) bool {
 }
 
 // askLed is ask, but tries the other nodes if the first has no leader, because it may be cut off from them.
+// With Options.Stale, the first response stands.
 func askLed[T any](ctx context.Context, c *Client, nodeID, path string, led func(*T) bool) (*T, error) {
 	first, err := ask[T](ctx, c, nodeID, &call{path: path, diagnostic: true})
-	if err != nil || nodeID != "" || len(c.nodes) == 1 || led(first) {
+	if err != nil || nodeID != "" || len(c.nodes) == 1 || c.stale != nil || led(first) {
 		return first, err
 	}
 	for _, other := range askAll(ctx, c, path, peersTimeout, led) {
