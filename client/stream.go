@@ -53,6 +53,9 @@ type StreamOptions struct {
 	From int64
 	// Tail, if not nil, begins with this number of last lines instead, as Tail does.
 	Tail *int
+	// TailAt, if not nil, is called before the first write with the offset at which those lines
+	// begin. It is 0 if they are the whole output.
+	TailAt func(offset int64)
 	// Stored reads only the output that exists now, instead of following the job.
 	Stored bool
 	// Gap, if not nil, is called for each gap, in order with the writes. An error ends the stream
@@ -84,7 +87,7 @@ type StreamEnd struct {
 func (c *Client) Stream(ctx context.Context, id string, o StreamOptions) (next int64, end StreamEnd, err error) {
 	s := &stream{
 		reconnector: reconnector{client: c}, id: id, stored: o.Stored || o.SkipRedrawn, skip: o.SkipRedrawn,
-		begin: partOf(o.Tail, ""), write: o.write,
+		begin: partOf(o.Tail, ""), begun: o.TailAt, write: o.write,
 	}
 	next, end, err = s.follow(ctx, o.From)
 	if err != nil || o.Stored || !o.SkipRedrawn || end.Complete {
@@ -270,9 +273,10 @@ func translate(err error) error {
 type stream struct {
 	reconnector
 	id     string
-	stored bool       // read only the output that exists now
-	skip   bool       // with stored: omit replaced states of progress bars
-	begin  url.Values // parameters that select the first byte; empty: begin at an offset
+	stored bool        // read only the output that exists now
+	skip   bool        // with stored: omit replaced states of progress bars
+	begin  url.Values  // parameters that select the first byte; empty: begin at an offset
+	begun  func(int64) // receives the offset that begin has selected; may be nil
 	write  relay.SinkFunc
 	input  *input // of an attached stream; nil for stored output
 
@@ -301,6 +305,9 @@ func (s *stream) follow(ctx context.Context, from int64) (next int64, end Stream
 			return from, StreamEnd{}, translate(err)
 		}
 		s.begin, from = nil, start
+		if s.begun != nil {
+			s.begun(start)
+		}
 		dial = func(ctx context.Context, offset int64) (relay.Conn, error) {
 			if conn := first; conn != nil {
 				first = nil

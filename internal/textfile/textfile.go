@@ -3,6 +3,7 @@ package textfile
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -135,3 +136,7 @@ func Invisible(r rune) bool {
 	}
 	return false
 }
+
+// UTF8Writer returns a writer that passes only whole characters to w. It holds back an unfinished one
+// until the next write, and replaces invalid bytes with U+FFFD.
+func UTF8Writer(w io.Writer) io.Writer { return transform.NewWriter(w, encoding.UTF8.NewDecoder()) }
