@@ -49,7 +49,7 @@ func (v *visit) confirmDrain() (any, error) {
 	if p.Plan, err = v.drainPlan(p.Name); err != nil {
 		return nil, err
 	}
-	if v.r.Header.Get("Sec-Fetch-Dest") != "empty" {
+	if !isRefresh(v.r) {
 		p.Volumes = v.listDrainedVolumes(p.Name)
 	}
 	return p, nil

@@ -274,7 +274,7 @@ func TestThePageOfAJobBeginsWithTheOutputOfTheRankThatFailed(t *testing.T) {
 	}
 	bodies["/v1/jobs/j-3"] = wire.JobView{Job: ranks[0], Ranks: ranks}
 	_, rest := open(t, &fakeAPI{bodies: bodies}, false).get("/jobs/j-3")
-	for _, text := range []string{"exit code 1", `id="output-host-1"`, "Logs for j-4", `id="output-host"`, "Logs for j-3", "<dt>Submitter", "More details", "HOME"} {
+	for _, text := range []string{"exit code 1", "Logs for rank 1", "Logs for j-4", "Logs for rank 0", "Logs for j-3", "<dt>Submitter", "More details", "HOME"} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, text); !found {
 			t.Fatalf("%q is missing, or too early", text)

@@ -33,7 +33,6 @@ func TestPagesShowWhatHostsReportOfTheirGPUs(t *testing.T) {
 		"/devices/box0:gpu1": {[]string{"returns to service automatically"}, nil},
 		"/hosts/box0":        {[]string{"<dd>cpu</dd>"}, nil},
 		"/jobs/j-1":          {[]string{"3.0 GiB"}, []string{"utilisation", "utilization", "host memory"}},
-		"/jobs/j-1/gpus":     {[]string{"3.0 GiB"}, nil},
 		"/jobs/j-3":          {[]string{"87 %", "5 MiB", "XID 79", "<dd>device</dd>"}, []string{"GPU memory"}},
 	} {
 		_, page := b.get(path)

@@ -41,9 +41,13 @@ type outputPanel struct {
 	Job     *wire.Job
 	Suffix  string        // of the IDs of its elements; "" for rank 0, and for a single panel
 	Lines   template.HTML // the last ones
+	Cut     bool          // there are earlier ones
 	Missing string        // why there are none
 	Closed  bool          // there will be none for this person
 }
+
+// Started reports whether the job has run, so that it may have output.
+func (p outputPanel) Started() bool { return p.Job.StartedAt != nil || len(p.Job.EarlierAttempts) > 0 }
 
 const (
 	// hostsWithOutput limits the panels of output in a page, because each has its own connection.
@@ -130,10 +134,14 @@ func (v *visit) job() (any, error) {
 			return v.AddResultsSize(ctx, j)
 		},
 		func() error {
+			lines := lastLines
+			if isRefresh(v.r) {
+				lines = 0 // output.js has them
+			}
 			var reading sync.WaitGroup
 			for i := range p.Outputs {
 				panel := &p.Outputs[i]
-				reading.Go(func() { *panel = v.output(*panel) })
+				reading.Go(func() { *panel = v.output(*panel, lines) })
 			}
 			reading.Wait()
 			return nil
@@ -141,8 +149,7 @@ func (v *visit) job() (any, error) {
 		func() error {
 			ctx, cancel := context.WithTimeout(v.ctx, gpuTimeout)
 			defer cancel()
-			// gpus.js keeps the panel up to date, so app.js does not need it when it fetches the page again.
-			if !v.stale && v.r.Header.Get("Sec-Fetch-Dest") != "empty" {
+			if !v.stale {
 				p.GPUs = v.gpuPanel(ctx, view)
 			}
 			return nil

@@ -48,7 +48,7 @@ func TestThePageOfAJobHasTheOutputOfEachHostAndAdvice(t *testing.T) {
 	bodies["/v1/explain"] = wire.Explain{JobID: "j-2", Advice: []wire.Advice{{MaxRuntimeSeconds: 1800, KeepsPlace: true}}}
 	b := open(t, &fakeAPI{bodies: bodies}, false)
 	for id, counts := range map[string]map[string]int{
-		"j-10": {"data-output=": hostsWithOutput, `data-output="/jobs/j-11/live"`: 1, "/jobs/j-11/output": 1, "2 more hosts are linked under Hosts. To see all logs": 1},
+		"j-10": {"data-output=": hostsWithOutput, `data-output="/jobs/j-11/live"`: 1, "/jobs/j-11/output": 2, "2 more hosts are linked under Hosts. To see all logs": 1},
 		"j-19": {"data-output=": 1, `data-output="/jobs/j-19/live"`: 1},
 		"j-2":  {"rc change j-2 --max-runtime 30m": 1},
 		"j-1":  {"data-output=": 1, "rc change": 0, "for rank": 0},

@@ -16,17 +16,16 @@ import (
 )
 
 const (
-	// aliveEvery is the interval of messages without data. A browser that receives none for three times as
-	// long reconnects (static/socket.js).
-	aliveEvery = 15 * time.Second
+	// aliveEvery is the interval of messages without data. A browser calls a log live for ten
+	// seconds after a message, so one of them can be late.
+	aliveEvery = 4 * time.Second
 	// writeTimeout limits each write to a browser.
 	writeTimeout = 30 * time.Second
 )
 
-// message is what a browser receives. The ID is that of the event after which it continues.
+// message is what a browser receives.
 type message struct {
 	Event string `json:"event"`
-	ID    string `json:"id,omitempty"`
 	Data  any    `json:"data,omitempty"`
 }
 
@@ -78,18 +77,17 @@ func (d *dashboard) live(send func(*visit, socket)) http.HandlerFunc {
 }
 
 // liveEvents sends a message after each change of the cluster. It contains no data, because the browser then
-// requests the page again. After a reconnect, the browser learns of the changes that it has missed.
+// requests the page again.
 func (v *visit) liveEvents(out socket) {
 	ctx, cancel := context.WithCancel(v.ctx)
 	defer cancel()
-	changes, ended := make(chan string, 1), make(chan error, 1)
+	changes, ended := make(chan struct{}, 1), make(chan error, 1)
 	go func() {
-		_, err := v.Events(ctx, client.EventsOptions{LastEventID: v.r.URL.Query().Get("after"), Cluster: true}, func(e client.Event) error {
+		_, err := v.Events(ctx, client.EventsOptions{Cluster: true}, func(client.Event) error {
 			select {
-			case <-changes: // replaced by the newer one
-			default:
+			case changes <- struct{}{}:
+			default: // one message stands for all changes before it
 			}
-			changes <- e.ID
 			return nil
 		})
 		ended <- err
@@ -104,8 +102,8 @@ func (v *visit) liveEvents(out socket) {
 	for {
 		var err error
 		select {
-		case id := <-changes:
-			err = out.send(message{Event: "change", ID: id})
+		case <-changes:
+			err = out.send(message{Event: "change"})
 		case <-alive.C:
 			err = out.send(message{Event: "alive"})
 		case err = <-ended:

@@ -13,6 +13,7 @@ import (
 	terminal "github.com/buildkite/terminal-to-html/v3"
 
 	"rcd/client"
+	"rcd/internal/textfile"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -41,6 +42,7 @@ type screen struct {
 	term *terminal.Screen
 	done strings.Builder // lines that can no longer change and were not sent yet
 	new  bool
+	cut  bool // the output has earlier lines than the screen has received
 }
 
 func newScreen() *screen {
@@ -74,6 +76,7 @@ func (s *screen) Write(p []byte) (int, error) {
 type outputPart struct {
 	Done   string `json:"done"`   // HTML of further lines that are complete
 	Screen string `json:"screen"` // HTML of the last lines, which replaces that of the previous message
+	Cut    bool   `json:"cut"`    // the first message has omitted earlier lines
 }
 
 // next returns the output since the last call, or false if there is none.
@@ -84,7 +87,7 @@ func (s *screen) next() (outputPart, bool) {
 		return outputPart{}, false
 	}
 	s.new = false
-	part := outputPart{Done: s.done.String(), Screen: s.term.AsHTML()}
+	part := outputPart{Done: s.done.String(), Screen: s.term.AsHTML(), Cut: s.cut}
 	s.done.Reset()
 	return part, true
 }
@@ -95,35 +98,45 @@ func (s *screen) html() template.HTML {
 	return template.HTML(part.Done + part.Screen)
 }
 
-// options returns how to read the output of a job into the screen, from the last lines on.
-func (s *screen) options(lines int) client.StreamOptions { return optionsFor(s, lines) }
+// options returns how to read the output of a job from its last lines on. w is the screen, or
+// forwards to it.
+func (s *screen) options(w io.Writer, lines int) client.StreamOptions {
+	stdout, stderr := textfmt.SeparateStreams(w, w)
+	return client.StreamOptions{
+		// The converter would damage a character that arrives in two writes.
+		Stdout: textfile.UTF8Writer(stdout), Stderr: textfile.UTF8Writer(stderr),
+		Tail: &lines, TailAt: s.begin, SkipRedrawn: true,
+		Gap: func(g client.Gap) error {
+			_, err := stdout.Write([]byte(g.Line()))
+			return err
+		},
+	}
+}
 
-// optionsFor is like screen.options, but accepts any writer that forwards the output to a screen.
-func optionsFor(screen io.Writer, lines int) client.StreamOptions {
-	stdout, stderr := textfmt.SeparateStreams(screen, screen)
-	return client.StreamOptions{Stdout: stdout, Stderr: stderr, Tail: &lines, SkipRedrawn: true, Gap: func(g client.Gap) error {
-		_, err := stdout.Write([]byte(g.Line()))
-		return err
-	}}
+// begin records the offset of the first byte that the screen receives.
+func (s *screen) begin(offset int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.new, s.cut = true, offset > 0
 }
 
 // tail returns the last lines of the output of a job, or why there are none.
 func (v *visit) tail(j *wire.Job) (template.HTML, string) {
-	p := v.output(outputPanel{Job: j})
+	p := v.output(outputPanel{Job: j}, lastLines)
 	return p.Lines, p.Missing
 }
 
 // output returns a panel with the last lines of its job, or with why there are none.
-func (v *visit) output(p outputPanel) outputPanel {
+func (v *visit) output(p outputPanel, lines int) outputPanel {
 	j := p.Job
 	if j.StartedAt == nil {
-		p.Missing, p.Closed = "The job has not started.", client.Terminal(j) && len(j.EarlierAttempts) == 0
+		p.Missing, p.Closed = "The job has not started.", client.Terminal(j) && !p.Started()
 		return p
 	}
 	ctx, cancel := context.WithTimeout(v.ctx, tailTimeout)
 	defer cancel()
 	s := newScreen()
-	o := s.options(lastLines)
+	o := s.options(s, lines)
 	o.Stored = true
 	_, _, err := v.Stream(ctx, j.ID, o)
 	refused, isRefusal := errors.AsType[*client.APIError](err)
@@ -136,7 +149,7 @@ func (v *visit) output(p outputPanel) outputPanel {
 	case isRefusal:
 		p.Missing, p.Closed = refused.Message, refused.Code == codeNotOwner
 	default:
-		if p.Lines = s.html(); p.Lines == "" && err != nil {
+		if p.Lines, p.Cut = s.html(), s.cut; p.Lines == "" && err != nil {
 			p.Missing = "The host is not responding, so the output is not available right now."
 		}
 	}
@@ -159,7 +172,7 @@ func (v *visit) liveOutput(out socket) {
 	}
 	ended := make(chan result, 1)
 	go func() {
-		_, end, err := v.Stream(ctx, id, optionsFor(inSlots{ctx, v.turn, s}, liveLines))
+		_, end, err := v.Stream(ctx, id, s.options(inSlots{ctx, v.turn, s}, liveLines))
 		ended <- result{end, err}
 	}()
 	if err := out.send(message{Event: "begin"}); err != nil {
@@ -171,6 +184,7 @@ func (v *visit) liveOutput(out socket) {
 	defer flush.Stop()
 	defer alive.Stop()
 	var last *result
+	begun := false
 	for {
 		var err error
 		select {
@@ -178,9 +192,12 @@ func (v *visit) liveOutput(out socket) {
 			last = &r
 		case <-flush.C:
 		case <-alive.C:
-			err = out.send(message{Event: "alive"})
+			if begun { // otherwise the browser would call a log live that cannot be read
+				err = out.send(message{Event: "alive"})
+			}
 		}
 		if part, ok := s.next(); ok && err == nil {
+			begun = true
 			err = out.send(message{Event: "output", Data: part})
 		}
 		if last != nil {
@@ -203,7 +220,7 @@ func endText(end client.StreamEnd, err error) string {
 	case err != nil:
 		return "the output cannot be read: " + messageOf(err)
 	case end.Complete:
-		return "complete"
+		return "ended"
 	}
 	return "incomplete: " + end.Reason
 }

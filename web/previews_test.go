@@ -155,10 +155,10 @@ func TestAnArraySaysThatItOffersOnlySomePictures(t *testing.T) {
 	b.shows("/arrays/a-1/pictures", 200, "other pictures")
 }
 
-func TestResultsThatCanChangeSayWhenTheyWereListed(t *testing.T) {
+func TestResultsSayWhenTheyWereListed(t *testing.T) {
 	a, b := withSweep(t)
 	for _, path := range []string{"/jobs/j-3/results", "/arrays/a-1/pictures"} {
-		b.shows(path, 200, "!Listed at")
+		b.shows(path, 200, "Listed at <time", "!before the") // they can still be deleted
 	}
 	list := a.bodies["/v1/arrays/a-1/members"].(wire.ArrayMembers)
 	list.Array.Running, a.job.State = 1, "running"

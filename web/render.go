@@ -26,11 +26,13 @@ type frame struct {
 	Person  string // "" before the sign-in
 	Role    string
 	SignOut bool
-	Section string    // of the navigation
-	Query   string    // in the search field
-	Stale   string    // why the page may be out of date, or ""
-	Now     time.Time // of the cluster, for app.js
-	Data    any
+	Section string      // of the navigation
+	Query   string      // in the search field
+	Stale   *staleState // nil unless the page shows the last known state
+	Now     time.Time   // of the cluster, for times.js
+	// Status is the HTTP status of a page that refresh.js keeps up to date, or 0.
+	Status int
+	Data   any
 }
 
 //go:embed pages
@@ -97,6 +99,9 @@ var functions = template.FuncMap{
 func (d *dashboard) render(w http.ResponseWriter, r *http.Request, status int, name string, f frame) {
 	var out bytes.Buffer
 	f.Now = d.clock.Now().UTC()
+	if refreshes(r, status) {
+		f.Status = status
+	}
 	if err := d.templates()[name].ExecuteTemplate(&out, "layout", f); err != nil {
 		http.Error(w, "this page cannot be shown: "+err.Error(), http.StatusInternalServerError)
 		return
@@ -161,7 +166,7 @@ func pathOf(parts ...string) string {
 	return text
 }
 
-// ago returns a time as an age, which app.js keeps up to date.
+// ago returns a time as an age, which times.js keeps up to date.
 func (d *dashboard) ago(t any) template.HTML {
 	at := timeOf(t)
 	if at.IsZero() {
@@ -170,13 +175,13 @@ func (d *dashboard) ago(t any) template.HTML {
 	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-show="ago">%s ago</time>`, at.UTC().Format(time.RFC3339), duration(d.clock.Now().Sub(at))))
 }
 
-// since returns the time since then, which app.js keeps up to date.
+// since returns the time since then, which times.js keeps up to date.
 func (d *dashboard) since(t any) template.HTML {
 	at := timeOf(t)
 	return template.HTML(fmt.Sprintf(`<time datetime="%s" data-show="since">%s</time>`, at.UTC().Format(time.RFC3339), duration(d.clock.Now().Sub(at))))
 }
 
-// clockTime returns a time of day, which app.js converts to the time zone of the browser.
+// clockTime returns a time of day, which times.js converts to the time zone of the browser.
 func (d *dashboard) clockTime(t any) template.HTML {
 	at := timeOf(t)
 	if at.IsZero() {
@@ -201,7 +206,7 @@ func timeOf(t any) time.Time {
 	return time.Time{}
 }
 
-// duration returns a duration with its two largest units. app.js contains the same rule.
+// duration returns a duration with its two largest units. times.js contains the same rule.
 func duration(d time.Duration) string {
 	s := int64(max(d, 0) / time.Second)
 	switch {

@@ -21,11 +21,13 @@ import (
 )
 
 const (
-	// pageTimeout limits the requests for one page. During an outage, a page then shows the last known
-	// state.
+	// pageTimeout limits the requests for one page, and then those for its last known state.
 	pageTimeout = 10 * time.Second
 	// readTimeout limits how long a page waits for a leader before it shows that state.
 	readTimeout = 3 * time.Second
+	// staleReadTimeout limits each read of that state. It exceeds the 3 s for which a status can wait
+	// for a leader that has stopped responding.
+	staleReadTimeout = 6 * time.Second
 
 	maxForm = 64 << 10
 )
@@ -59,34 +61,39 @@ func New(config Config) http.Handler {
 // Routes returns the sorted patterns of the dashboard's routes, in the syntax of http.ServeMux.
 func Routes() []string { return slices.Sorted(maps.Keys(new(dashboard).routes())) }
 
+// pagesByPattern returns the pages by the patterns of their routes.
+var pagesByPattern = sync.OnceValue(func() map[string]page {
+	return map[string]page{
+		"GET /{$}":           {template: "overview.html", data: (*visit).overview},
+		"GET /jobs":          {template: "jobs.html", data: (*visit).jobs},
+		"GET /jobs/{id}":     {template: "job.html", data: (*visit).job},
+		"GET /arrays/{id}":   {template: "array.html", data: (*visit).array},
+		"GET /devices":       {template: "devices.html", data: (*visit).devices},
+		"GET /devices/{id}":  {template: "device.html", data: (*visit).device},
+		"GET /hosts/{name}":  {template: "host.html", data: (*visit).host},
+		"GET /users/{name}":  {template: "user.html", data: (*visit).user},
+		"GET /usage":         {template: "usage.html", data: (*visit).usage},
+		"GET /storage":       {template: "storage.html", data: (*visit).storage},
+		"GET /cluster":       {template: "cluster.html", data: (*visit).cluster},
+		"GET /holds/new":     {template: "hold.html", data: (*visit).newHold},
+		"GET /{anything...}": {template: "", data: func(*visit) (any, error) { return nil, errNoPage }},
+		"GET /search":        {template: "", data: (*visit).search},
+
+		"GET /hosts/{name}/drain": {template: "drain.html", data: (*visit).confirmDrain},
+
+		"GET /jobs/{id}/results":    {template: "files.html", data: (*visit).files, subject: (*visit).findJob},
+		"GET /arrays/{id}/pictures": {template: "pictures.html", data: (*visit).pictures, subject: (*visit).findArray},
+
+		"GET /services":        {template: "services.html", data: (*visit).services},
+		"GET /services/{name}": {template: "service.html", data: (*visit).service},
+	}
+})
+
 // routes returns the handlers by pattern.
 func (d *dashboard) routes() map[string]http.HandlerFunc {
 	all := map[string]http.HandlerFunc{}
-	for at, p := range map[string]page{
-		"/{$}":           {"overview.html", (*visit).overview},
-		"/jobs":          {"jobs.html", (*visit).jobs},
-		"/jobs/{id}":     {"job.html", (*visit).job},
-		"/arrays/{id}":   {"array.html", (*visit).array},
-		"/devices":       {"devices.html", (*visit).devices},
-		"/devices/{id}":  {"device.html", (*visit).device},
-		"/hosts/{name}":  {"host.html", (*visit).host},
-		"/users/{name}":  {"user.html", (*visit).user},
-		"/usage":         {"usage.html", (*visit).usage},
-		"/storage":       {"storage.html", (*visit).storage},
-		"/cluster":       {"cluster.html", (*visit).cluster},
-		"/holds/new":     {"hold.html", (*visit).newHold},
-		"/{anything...}": {"", func(*visit) (any, error) { return nil, errNoPage }},
-		"/search":        {"", (*visit).search},
-
-		"/hosts/{name}/drain": {"drain.html", (*visit).confirmDrain},
-
-		"/jobs/{id}/results":    {"files.html", (*visit).files},
-		"/arrays/{id}/pictures": {"pictures.html", (*visit).pictures},
-
-		"/services":        {"services.html", (*visit).services},
-		"/services/{name}": {"service.html", (*visit).service},
-	} {
-		all["GET "+at] = d.show(p)
+	for pattern, p := range pagesByPattern() {
+		all[pattern] = d.show(p)
 	}
 	for at, act := range map[string]action{
 		"/services/{name}/start":  (*visit).startService,
@@ -108,7 +115,6 @@ func (d *dashboard) routes() map[string]http.HandlerFunc {
 	all["GET /jobs/{id}/output"] = d.download
 	all["GET /jobs/{id}/results/download"] = d.result((*visit).sendDownload)
 	all["GET /jobs/{id}/results/picture"] = d.result((*visit).sendPicture)
-	all["GET /jobs/{id}/gpus"] = d.gpus
 	all["GET /live"] = d.live((*visit).liveEvents)
 	all["GET /static/{file}"] = asset
 	all["GET /favicon.ico"] = http.RedirectHandler("/static/icon.svg", http.StatusMovedPermanently).ServeHTTP // for pages that name no icon
@@ -165,6 +171,9 @@ type visit struct {
 type page struct {
 	template string
 	data     func(*visit) (any, error)
+	// subject is set for a page whose data starts work on hosts. Such a page says when it was
+	// made, and a refresh calls only subject, to learn whether the page still exists.
+	subject func(*visit) (any, error)
 }
 
 // action changes something and returns the path of the page that shows the result.
@@ -183,7 +192,9 @@ func (d *dashboard) visitOf(ctx context.Context, r *http.Request, stale bool) (*
 	if d.SignIn && o.Token == "" {
 		return nil, &client.APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: "sign in first"}
 	}
-	if r.Method == http.MethodGet {
+	if stale {
+		o.RetryTimeout = staleReadTimeout
+	} else if r.Method == http.MethodGet {
 		o.RetryTimeout = readTimeout
 	}
 	c, err := d.Connect(r, o)
@@ -209,63 +220,6 @@ func identify(ctx context.Context, c *client.Client) (*wire.Whoami, error) {
 			Message: "A token with the caller role can only call services. To open one in a browser, run rc forward NAME."}
 	}
 	return who, err
-}
-
-// show returns the handler of a page. If the cluster has no leader, the page shows the last state that a
-// controller knows.
-func (d *dashboard) show(p page) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
-		defer cancel()
-		v, data, err := d.load(ctx, r, p, false)
-		if outage, ok := errors.AsType[*client.OutageError](err); ok && outage.StaleHelps() {
-			v, data, err = d.load(ctx, r, p, true)
-		}
-		if err != nil {
-			d.fail(w, r, err)
-			return
-		}
-		defer v.Close()
-		f := frame{Title: v.title, Person: v.name, Role: v.me.Role, SignOut: d.SignIn, Section: section(r.URL.Path), Query: r.URL.Query().Get("q"), Data: data}
-		if v.stale {
-			f.Stale = v.staleNotice()
-		}
-		out, err := v.renderInSlot(w)
-		if err != nil {
-			d.fail(w, r, err)
-			return
-		}
-		d.render(out, r, http.StatusOK, p.template, f)
-	}
-}
-
-// staleNotice returns why a page shows the last known state, or "" if it shows no state.
-func (v *visit) staleNotice() string {
-	_, age, ok := v.StaleRead()
-	if !ok {
-		return ""
-	}
-	if s, err := v.RaftStatus(v.ctx, ""); err == nil && s.Replaying {
-		return "A controller is replaying its log, so this page may be out of date. Running jobs are not affected."
-	}
-	return "The controllers have no leader. This page shows the state from " + duration(age) + " ago. Running jobs are not affected."
-}
-
-// load returns the data of a page, and the visit unless there is an error.
-func (d *dashboard) load(ctx context.Context, r *http.Request, p page, stale bool) (*visit, any, error) {
-	v, err := d.visitOf(ctx, r, stale)
-	if err != nil {
-		return nil, nil, err
-	}
-	var data any
-	if err = v.admit(pageBytes); err == nil {
-		data, err = p.data(v)
-	}
-	if err != nil {
-		v.Close()
-		return nil, nil, err
-	}
-	return v, data, nil
 }
 
 // act returns the handler of an action.

@@ -142,7 +142,7 @@ func lab(hosts, devices, jobs int) map[string]any {
 		"/v1/quotas":                     []wire.Quota{{QuotaRequest: wire.QuotaRequest{User: "*", Devices: new(int64(4))}}, {QuotaRequest: wire.QuotaRequest{User: "ann"}, InUse: 1}},
 		"/v1/why/j-1":                    wire.Why{ID: "j-1", Steps: []wire.WhyStep{{Time: now, Text: "ann submitted j-1"}}},
 		"/v1/devices/box0:gpu0/describe": wire.Describe{DeviceView: views[0], Labels: []wire.Label{{Key: "vram", Value: "80G"}}, RecentJobs: []wire.Job{job}},
-		"/v1/raft/status":                wire.RaftStatus{Node: "c1", Term: 2, LastLog: 10},
+		"/v1/raft/status":                wire.RaftStatus{Node: "c1", Leader: "c1", Term: 2, LastLog: 10},
 		"/v1/raft/peers":                 wire.RaftPeers{Peers: []wire.RaftPeer{{ID: "c1", Leader: true, Voter: true, Reachable: true, LastLog: 10, Applied: 9}, {ID: "c2", Voter: true}}},
 		"/v1/raft/log":                   wire.RaftLog{Entries: []wire.RaftEntry{{Index: 9, Kind: "job.enqueue", Summary: "j-1", Time: now.Format(time.RFC3339)}}},
 		"/v1/members":                    wire.Members{Members: []wire.Member{{ID: "c1", Build: "v1-abc"}}},
@@ -314,14 +314,6 @@ func TestOnlyThisSiteCanOpenASocket(t *testing.T) {
 	}
 }
 
-func TestPagesShowTheLastStateWithoutALeader(t *testing.T) {
-	b := open(t, &fakeAPI{bodies: lab(1, 1, 1), noLeader: true}, false)
-	status, page := b.get("/devices")
-	if status != 200 || !strings.Contains(page, "the state from 7 s ago") {
-		t.Errorf("%d\n%s", status, page)
-	}
-}
-
 // TestALargeClusterStaysSmall checks the size of the overview with 500 devices and 10,000 jobs.
 func TestALargeClusterStaysSmall(t *testing.T) {
 	b := open(t, &fakeAPI{bodies: lab(63, 8, 10_000)}, false)
@@ -352,7 +344,7 @@ func BenchmarkOverview(b *testing.B) {
 
 func TestAResultDoesNotContinueAProgressBar(t *testing.T) {
 	s := newScreen()
-	o := s.options(lastLines)
+	o := s.options(s, lastLines)
 	_, _ = o.Stderr.Write([]byte("\r 10%"))
 	_, _ = o.Stdout.Write([]byte("accuracy 0.9\n"))
 	_, _ = o.Stderr.Write([]byte("\r 20%"))

@@ -252,9 +252,15 @@ func (b *tab) retriesAFailedUpdate(c *e2e.Cluster, own *e2e.Node) {
 	b.Helper()
 	evaluate[bool](b, `window.realFetch = fetch; window.fetch = () => Promise.reject(new Error("offline")); true`)
 	fault(b.T, c, own.URL, "box:gpu1")
-	b.waitsFor("the notice", `!document.getElementById("connection").hidden`)
+	b.waitsForNotice()
 	evaluate[bool](b, `window.fetch = realFetch; true`)
 	b.waitsFor("the retried update", `document.getElementById("connection").hidden`)
+}
+
+// waitsForNotice waits until the page says since when it is out of date, and why.
+func (b *tab) waitsForNotice() {
+	b.Helper()
+	b.waitsFor("the notice", `/since .*\d\d:\d\d:\d\d.* controller is not responding/.test(document.querySelector(".freshness").innerText)`)
 }
 
 // losesItsController checks that a page names the other controllers while its own is gone, and then continues.
@@ -264,7 +270,7 @@ func (b *tab) losesItsController(c *e2e.Cluster, own, other *e2e.Node) {
 	b.waitsFor("the addresses of the other controllers", `document.querySelectorAll("#others a").length == 2`)
 	b.expectErrors(true)
 	own.End(syscall.SIGKILL)
-	b.waitsFor("the notice", `!document.getElementById("connection").hidden`)
+	b.waitsForNotice()
 	links := evaluate[[]string](b, `[...document.querySelectorAll("#others a")].map((a) => a.href)`)
 	want := "https://" + other.Addr + "/devices?free=1"
 	if !slices.Contains(links, want) {

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +41,8 @@ type lab struct {
 	ends      map[uint64]time.Time // of running jobs, without those that run until the present
 	runtime   func(*model.Job) time.Duration
 	fails     func(*model.Job) bool
+
+	requests, open atomic.Int64 // of pages and their sockets: all so far, and those in progress
 
 	mu      sync.Mutex // guards the next fields
 	now     time.Time
@@ -340,6 +343,9 @@ func (l *lab) serve(t testing.TB) string {
 			if web.IsAPI(r.URL.Path) {
 				handler.ServeHTTP(w, r)
 			} else {
+				l.requests.Add(1)
+				l.open.Add(1)
+				defer l.open.Add(-1)
 				pages.ServeHTTP(w, r)
 			}
 		}), logger)

@@ -69,7 +69,7 @@ func TestAJobsPageShowsItsResultsAndThenItsTraceback(t *testing.T) {
 	}
 	b.waits("the list after the end", "#files table", "score")
 	b.do(chromedp.EmulateViewport(375, 667), chromedp.Navigate(b.origin+"/jobs/"+job))
-	b.waits("the whole output", "#output-state", "complete")
+	b.waits("the whole output", "#output-state", "ended")
 	b.waitsFor("the traceback on the first screen of a phone", `(() => {
 		const out = document.getElementById("output");
 		return out.textContent.includes("OutOfMemoryError") && out.scrollTop + out.clientHeight >= out.scrollHeight - 2 &&

@@ -58,7 +58,7 @@ func readablePaths(t *testing.T, array string, printed, silent []string) (paths 
 		t.Fatal(err)
 	}
 	patterns := []string{
-		"/", "/jobs", "/jobs/{id}", "/jobs/{id}/live", "/jobs/{id}/output", "/jobs/{id}/gpus", "/arrays/{id}", "/devices", "/devices/{id}",
+		"/", "/jobs", "/jobs/{id}", "/jobs/{id}/live", "/jobs/{id}/output", "/arrays/{id}", "/devices", "/devices/{id}",
 		"/hosts/box", "/users/ann", "/usage", "/cluster", "/holds/new", "/live", "/v1/explain?job={id}",
 	}
 	for pattern, methods := range document.Paths {

@@ -1,7 +1,7 @@
 // Shows the results on the page of a job or an array. A request can start copies on a host, so there is one for each
 // click and each step in the history. A job also has one when its page is first seen, and one when its state changes.
 // There is no timer.
-import { showTimes } from "/static/app.js";
+import { showTimes } from "/static/times.js";
 
 const panel = document.getElementById("files");
 let listed, request; // listed is the address of the panel and the state of the job at the last request
@@ -76,8 +76,7 @@ document.addEventListener("click", (e) => {
   listed = undefined; // so that Refresh lists again
   showIfChanged();
 });
-const about = document.getElementById("about"); // of a job
-if (about) new MutationObserver(showIfChanged).observe(about, { childList: true });
+document.addEventListener("refreshed", showIfChanged);
 document.addEventListener("visibilitychange", showIfChanged);
 addEventListener("popstate", showIfChanged);
 const opensPanel = chosenResults() !== "";

@@ -2,18 +2,17 @@
 // WebSockets do not count.
 
 const retryAfter = 1000, retryAtMost = 15000; // ms; the pause doubles until there is a connection
-const silence = 45000; // ms; the server sends a message at least every 15 s
+const silence = 45000; // ms; the server sends a message every few seconds, but a large one can take this long
 
 /**
  * Calls on[event] with the data of each message until the returned function is called. After a lost connection,
- * it reconnects and sends the ID of the last message. on.open and on.lost are called at each change.
+ * it reconnects. on.open and on.lost are called at each change.
  */
 export function receive(path, on) {
-  let last = "", pause = retryAfter, socket, timer;
+  let pause = retryAfter, socket, timer;
   const connect = () => {
     const url = new URL(path, location.href);
     url.protocol = url.protocol.replace("http", "ws");
-    if (last) url.searchParams.set("after", last);
     const current = (socket = new WebSocket(url));
     const lost = () => {
       if (socket !== current) return;
@@ -38,7 +37,6 @@ export function receive(path, on) {
       if (socket !== current) return;
       expect();
       const message = JSON.parse(e.data);
-      last = message.id ?? last;
       on[message.event]?.(message.data);
     };
   };
