@@ -180,7 +180,7 @@ func (d *Dirs) openBaseline(ctx context.Context, dir string) (baseline, func(), 
 	if err != nil {
 		return nil, nil, err
 	}
-	return &baselineReader{in: bufio.NewReaderSize(f, 64<<10)}, func() { _ = f.Close() }, nil
+	return &baselineReader{in: bufio.NewReaderSize(f, bundle.MaxPath+1)}, func() { _ = f.Close() }, nil
 }
 
 // baselineReader reads a baseline file in a single forward pass.

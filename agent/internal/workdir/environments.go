@@ -105,16 +105,20 @@ func (d *Dirs) submittedPaths(ctx context.Context, dir string) ([][]byte, error)
 }
 
 // StoreOf returns the path of the environment store for the job in dir, or "" without --setup.
-func StoreOf(dir string) string {
-	if name := readOrigin(dir).Store; name != "" {
-		return filepath.Join(filepath.Dir(dir), name)
+func StoreOf(dir string) string { return readOrigin(dir).storeBeside(dir) }
+
+func (o origin) storeBeside(dir string) string {
+	if o.Store == "" {
+		return ""
 	}
-	return ""
+	return filepath.Join(filepath.Dir(dir), o.Store)
 }
 
 // UseOf describes the environment used by the job in dir, or returns the zero value.
-func UseOf(dir string) setupenv.Use {
-	store, err := setupenv.Open(StoreOf(dir))
+func UseOf(dir string) setupenv.Use { return readOrigin(dir).useIn(dir) }
+
+func (o origin) useIn(dir string) setupenv.Use {
+	store, err := setupenv.Open(o.storeBeside(dir))
 	if err != nil {
 		return setupenv.Use{}
 	}
@@ -129,8 +133,7 @@ type withGiven struct {
 }
 
 // addGiven extends base with the files that --setup added after the baseline was written.
-func addGiven(base baseline, dir string) baseline {
-	use := UseOf(dir)
+func addGiven(base baseline, use setupenv.Use) baseline {
 	if len(use.Given) == 0 {
 		return base
 	}

@@ -136,7 +136,7 @@ func (d *Dirs) push(ctx context.Context, dir string, request edits.Request, in i
 	submitted := sync.OnceValue(func() submitIndex { return indexOf(ctx, d.cachedSubmit(dir)) })
 	p := &pusher{
 		dir: dir, user: user, stash: stash, journal: journal, log: log, accepts: accepts,
-		initial: base, base: withPushed{addGiven(base, dir), journal},
+		initial: base, base: withPushed{addGiven(base, UseOf(dir)), journal},
 		mountPoints: strings.FieldsFunc(readOrigin(dir).MountPoints, func(r rune) bool { return r == 0 }),
 	}
 	for _, f := range request.Files {

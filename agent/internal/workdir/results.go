@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -110,13 +111,11 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 		defer closeBase()
 		pushed, release := d.journals.open(dir)
 		defer release()
-		base = withPushed{addMountPoints(addGiven(base, dir), dir), pushed}
-		names, mirror := namesOf(dir), readOrigin(dir).Mirror
-		if mirror != "" && !bundle.Within(dir, mirror) {
-			names = append(names, mirror)
-		}
+		o := readOrigin(dir)
+		base = withPushed{addMountPoints(addGiven(base, o.useIn(dir)), o.MountPoints), pushed}
+		names := sync.OnceValue(func() []string { return namesOf(dir, o.Mirror) }) // only symlinks need them
 		asUser(ctx, dir, func(ctx context.Context, emit func(file)) error {
-			return walk(ctx, dir, &classifier{base: base, names: names, mirrors: mirror != "", Selection: s, emit: func(f file) {
+			return walk(ctx, dir, &classifier{base: base, names: names, mirrors: o.Mirror != "", Selection: s, emit: func(f file) {
 				if f.result == results {
 					emit(f)
 				}
@@ -129,8 +128,8 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 type classifier struct {
 	Selection
 	base    baseline
-	names   []string // the directory's absolute paths; see namesOf
-	mirrors bool     // the job uses --mirror, so rc may have supplied its .git
+	names   func() []string // the directory's absolute paths; see namesOf
+	mirrors bool            // the job uses --mirror, so rc may have supplied its .git
 	emit    func(file)
 	cache   string // the outermost cache directory containing the current entry, or ""
 	// pending holds the current entry's ancestors that have not been emitted yet. They become
@@ -183,7 +182,7 @@ func (c *classifier) enter(n *node) (bool, error) {
 	}
 	f.Received = from == received || from == input
 	if f.Type == bundle.Link {
-		f.Target = []byte(portableTarget(n.path, string(f.Target), c.names))
+		f.Target = []byte(portableTarget(n.path, string(f.Target), c.names()))
 	}
 	if from == touched {
 		f.Submitted = f.Modified
@@ -245,13 +244,17 @@ func describe(n *node, e *bundle.Entry) error {
 	return nil
 }
 
-// namesOf returns the absolute paths by which a job may refer to its directory: dir itself, and dir
-// with symlinks resolved.
-func namesOf(dir string) []string {
+// namesOf returns the absolute paths by which a job may refer to its directory: dir itself, dir with
+// symlinks resolved, and the path of --mirror.
+func namesOf(dir, mirror string) []string {
+	names := []string{dir}
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
-		return []string{dir, resolved}
+		names = append(names, resolved)
 	}
-	return []string{dir}
+	if mirror != "" && !bundle.Within(dir, mirror) {
+		names = append(names, mirror)
+	}
+	return names
 }
 
 // portableTarget makes a symlink target relative if it points into the job's directory, whose

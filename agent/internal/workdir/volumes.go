@@ -21,8 +21,7 @@ type withMountPoints struct {
 	points []string
 }
 
-func addMountPoints(base baseline, dir string) baseline {
-	points := readOrigin(dir).MountPoints
+func addMountPoints(base baseline, points string) baseline {
 	if points == "" {
 		return base
 	}

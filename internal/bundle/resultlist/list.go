@@ -35,7 +35,7 @@ type record struct {
 // the list and records the error for the reader; it returns only write errors. retention is how
 // long the host keeps the directory after the job finishes.
 func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], retention time.Duration, deleted ...[]byte) error {
-	out := bufio.NewWriterSize(w, 64<<10)
+	out := bufio.NewWriter(w)
 	last := record{KeptS: int64(retention / time.Second), Deleted: len(deleted)}
 	for e, err := range entries {
 		if err != nil {
