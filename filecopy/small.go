@@ -15,12 +15,12 @@ const maxSmall = 64 << 10
 // writeSmall creates or replaces a file with the buffered contents in r.held.
 func (r *receiver) writeSmall(dir *os.Root, name string, mode fs.FileMode, modified time.Time) error {
 	if r.target.parent != nil { // write directly: the staging directory is renamed once complete
-		if err := r.createFile(dir, name, mode, modified); !errors.Is(err, fs.ErrExist) {
+		if err := createFile(dir, name, r.held, mode, modified, r.optional); !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
 	temporary := partName(name, maxParts)
-	err := r.createFile(dir, temporary, mode, modified)
+	err := createFile(dir, temporary, r.held, mode, modified, r.optional)
 	if err == nil {
 		if err = dir.Rename(temporary, name); err != nil {
 			_ = dir.Remove(temporary) // best-effort cleanup
@@ -46,18 +46,30 @@ func (r *receiver) writeSmall(dir *os.Root, name string, mode fs.FileMode, modif
 	return p.commit(dir, mode, modified, r.optional)
 }
 
-// createFile writes r.held to a new file, and removes the file if writing fails.
-func (r *receiver) createFile(dir *os.Root, name string, mode fs.FileMode, modified time.Time) error {
+// CreateFile writes a new file as a copy does. It leaves no partial file, and omits the permissions
+// and the time on a file system that refuses them.
+func CreateFile(dir *os.Root, name string, data []byte, mode fs.FileMode, modified time.Time) error {
+	return createFile(dir, name, data, mode.Perm()|addedMode, modified, func(err error) error {
+		if isRefused(err) {
+			return nil
+		}
+		return err
+	})
+}
+
+// createFile writes data to a new file, and removes the file if writing fails. optional filters the
+// errors from setting the permissions and the time.
+func createFile(dir *os.Root, name string, data []byte, mode fs.FileMode, modified time.Time, optional func(error) error) error {
 	// O_NONBLOCK has no effect on a file, but saves package os four system calls.
 	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(r.held); err == nil {
-		err = r.optional(f.Chmod(mode))
+	if _, err = f.Write(data); err == nil {
+		err = optional(f.Chmod(mode))
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = r.optional(dir.Chtimes(name, modified, modified))
+		err = optional(dir.Chtimes(name, modified, modified))
 	}
 	if err != nil {
 		_ = dir.Remove(name) // best-effort cleanup

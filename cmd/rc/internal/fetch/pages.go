@@ -2,12 +2,8 @@ package fetch
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
-	"syscall"
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/filecopy"
@@ -66,7 +62,7 @@ func (t *transfer) pullPages(ctx context.Context, wanted []*result) error {
 	})
 	return files.Download(ctx, list, func(i int, data []byte) error {
 		r := missing[i]
-		if err := writePaged(dir, path.Base(t.stage.ofPaged(r)), r, data); err != nil {
+		if err := filecopy.CreateFile(dir, path.Base(t.stage.ofPaged(r)), data, r.Mode, r.Modified); err != nil {
 			return err
 		}
 		r.paged, r.contents = true, bundle.SumOf(data).String()
@@ -88,28 +84,7 @@ func (t *transfer) resumePaged(r *result) bool {
 		r.paged = err == nil
 	}
 	if !r.paged {
-		_ = t.to.root.RemoveAll(staged) // if this fails, so does writePaged
+		_ = t.to.root.RemoveAll(staged) // if this fails, so does its download
 	}
 	return r.paged
-}
-
-// writePaged creates a file with a result's contents, permissions and time. It leaves no partial file.
-func writePaged(dir *os.Root, name string, r *result, data []byte) error {
-	// O_NONBLOCK has no effect on a file, but saves package os four system calls.
-	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, 0o600)
-	if err != nil {
-		return err
-	}
-	mode := r.Mode.Perm()
-	if filepath.Separator != '/' {
-		mode |= fs.FileMode(0o200) // Windows does not replace a read-only file
-	}
-	_, err = f.Write(data)
-	_ = f.Chmod(mode) // some file systems support neither modes nor times
-	if err = errors.Join(err, f.Close()); err != nil {
-		_ = dir.Remove(name)
-		return err
-	}
-	_ = dir.Chtimes(name, r.Modified, r.Modified)
-	return nil
 }

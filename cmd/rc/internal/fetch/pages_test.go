@@ -17,7 +17,7 @@ func TestAnInterruptedFetchReusesOnlyFinalFilesFromPages(t *testing.T) {
 			first.ended, first.copy = ended, func(_ context.Context, wanted []*result) {
 				staged := first.stage.ofPaged(wanted[0])
 				must(t, first.to.root.Mkdir(path.Dir(staged), 0o700))
-				must(t, writePaged(first.to.root, staged, wanted[0], []byte("one")))
+				must(t, filecopy.CreateFile(first.to.root, staged, []byte("one"), wanted[0].Mode, wanted[0].Modified))
 				first.failed = errors.New("cut off")
 			}
 		})
