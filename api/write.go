@@ -390,7 +390,10 @@ const maxForwardedAnswer = wire.MaxJobResults
 
 // readReply reads a complete response of another controller.
 func readReply(resp *http.Response) (reply, error) {
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxForwardedAnswer+1))
+	// A page of results has megabytes, which a growing buffer would copy several times.
+	body := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), maxForwardedAnswer)+bytes.MinRead))
+	_, err := body.ReadFrom(io.LimitReader(resp.Body, maxForwardedAnswer+1))
+	raw := body.Bytes()
 	if err == nil && len(raw) > maxForwardedAnswer {
 		err = fmt.Errorf("it exceeds %d bytes", maxForwardedAnswer)
 	}
