@@ -137,7 +137,7 @@ func TestAFetchInPagesSurvivesTheLossOfTheLeader(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 4, Proxied: true})
 	d := c.desk(t)
-	const members = 12 // each fills a page
+	const members = 12 // two fill a page, so there are more pages than rc requests at once
 	array := d.rc(0, "", "run", "--sync", ".", "--detach", "--each", fmt.Sprint("n=1..", members), "--", "sh", "-c", writeData("1500K")+" # {n}")
 	d.rc(0, "", "wait", array)
 	staged := func() int {

@@ -15,9 +15,9 @@ const (
 	// maxPagedBytes is the most that pages carry for one job. For more, a transfer job is worth its
 	// round trips, because it streams, compresses, and resumes within a file.
 	maxPagedBytes = wire.MaxPageBytes / 2
-	// pageBytes limits a page that has several jobs. wire.MaxUserPages concurrent pages of this size
-	// fill a gigabit link with a round trip of 60 ms.
-	pageBytes = 2 << 20
+	// pageBytes limits a page that has several jobs. Each page waits for a round trip, so with half
+	// this size, 40 MB took a tenth longer at 60 ms. Larger pages were no faster.
+	pageBytes = 4 << 20
 
 	// A request may have maxRequest bytes, of which each name takes nameOverhead besides its path.
 	// That satisfies both wire.MaxBody and wire.MaxPageNames.

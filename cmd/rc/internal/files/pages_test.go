@@ -147,7 +147,7 @@ func TestRequestsGrowWithBytesAndNotWithMembers(t *testing.T) {
 		for _, c := range []struct{ members, size, requests, delivered int }{
 			{200, 10, 2, 200},
 			{1200, 10, 4, 1200},
-			{40, 200_000, 6, 40},
+			{40, 200_000, 4, 40},
 			{2, 3 << 20, 4, 2},
 			{2, maxPagedBytes + 1, 2, 0},
 		} {
