@@ -11,8 +11,9 @@ import (
 	"rcd/wire"
 )
 
-// diagnosticPaths are the routes that people use to find the cause of an outage.
-var diagnosticPaths = []string{"/v1/status", "/v1/raft/status", "/v1/raft/peers"}
+// diagnosticPaths are the routes that people use to find the cause of an outage. Each page of
+// the dashboard begins with whoami.
+var diagnosticPaths = []string{"/v1/whoami", "/v1/status", "/v1/raft/status", "/v1/raft/peers"}
 
 // cannotVerify returns the error for a request whose token cannot be verified because there is no
 // leader. After a power outage, this can happen to every token, so that nobody can run rc status.

@@ -13,44 +13,40 @@ import (
 
 // fail shows an error as a page.
 func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
-	f := frame{Title: "Request failed", Section: section(r.URL.Path), Data: problem{Text: client.Why(err), Back: backOf(r)}}
+	p := problem{Title: "Request failed", Text: messageOf(err), Back: backOf(r)}
 	status := http.StatusInternalServerError
 	next, isRedirect := errors.AsType[redirect](err)
 	refused, isRefusal := errors.AsType[*client.APIError](err)
 	outage, isOutage := errors.AsType[*client.OutageError](err)
 	switch {
 	case isOutage && outage.Unknown:
-		status, f.Title = http.StatusGatewayTimeout, "The outcome is unknown"
-		f.Data = problem{f.Title, "No controller has confirmed the request. It may have taken effect, so check before you repeat it.", backOf(r)}
+		status, p.Title = http.StatusGatewayTimeout, "The outcome is unknown"
+		p.Text = "No controller has confirmed the request. It may have taken effect, so check before you repeat it."
 	case isRedirect:
 		http.Redirect(w, r, string(next), http.StatusSeeOther)
 		return
 	case isRefusal && refused.Status == http.StatusUnauthorized && d.SignIn:
-		f.Title = "Sign in"
 		form := signInForm{Next: r.URL.RequestURI(), Wrong: tokenOf(r) != ""}
 		if r.Method != http.MethodGet {
 			form.Next = "/"
 		}
-		f.Data = form
-		d.render(w, r, http.StatusUnauthorized, "sign-in.html", f)
+		d.render(w, r, http.StatusUnauthorized, "sign-in.html", frame{Title: "Sign in", Section: section(r.URL.Path), Data: form})
 		return
 	case errors.Is(err, errNoPage):
-		status, f.Title = http.StatusNotFound, "No such page"
-		f.Data = problem{Text: "There is nothing at this address.", Back: "/"}
+		status, p = http.StatusNotFound, problem{Title: "No such page", Text: "There is nothing at this address.", Back: "/"}
 	case isRefusal:
 		if status = refused.Status; status == http.StatusNotFound {
-			f.Title = "Not found"
+			p.Title = "Not found"
 		}
-		f.Data = problem{Text: refused.Message, Back: backOf(r)}
 	case isOutage && outage.Replaying():
-		status, f.Title = http.StatusServiceUnavailable, "A controller is replaying its log"
-		f.Data = problem{Text: "Running jobs continue. Try again later, or run rc status to see the progress.", Back: backOf(r)}
+		status, p.Title = http.StatusServiceUnavailable, "A controller is replaying its log"
+		p.Text = "Running jobs continue. Try again later, or run rc status to see the progress."
 	case isOutage && outage.Code() == wire.CodeNoLeader:
-		status, f.Title = http.StatusServiceUnavailable, "The cluster has no leader"
-		f.Data = problem{Text: "A quorum of the controllers must be running and connected. Run rc status to see which are missing.", Back: backOf(r)}
+		status, p.Title = http.StatusServiceUnavailable, "The cluster has no leader"
+		p.Text = whyNoLeader(outage) + ". Running jobs are not affected. For details, run rc status."
 	case errors.Is(err, turns.ErrBusy), isOutage && outage.Code() == wire.CodeOverloaded:
-		status, f.Title = http.StatusServiceUnavailable, "The controller is busy"
-		f.Data = problem{f.Title, "It is receiving more requests than it can serve. Try again in a few seconds. Running jobs are not affected.", backOf(r)}
+		status, p.Title = http.StatusServiceUnavailable, "The controller is busy"
+		p.Text = "It is receiving more requests than it can serve. Try again in a few seconds. Running jobs are not affected."
 		w.Header().Set("Retry-After", retrySeconds)
 		if r.Method == http.MethodGet {
 			w.Header().Set("Refresh", retrySeconds)
@@ -58,11 +54,22 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(err, context.Canceled) && r.Context().Err() != nil:
 		status = http.StatusServiceUnavailable // the browser is gone, or the controller is stopping
 	case errors.Is(err, client.ErrUnreachable), errors.Is(err, context.DeadlineExceeded):
-		status, f.Title = http.StatusServiceUnavailable, "No controller is responding"
+		status, p.Title = http.StatusServiceUnavailable, "No controller is responding"
 	default:
 		d.Logger.Warn("dashboard request failed", "path", r.URL.Path, "err", err)
 	}
-	d.render(w, r, status, "error.html", f)
+	d.render(w, r, status, "error.html", frame{Title: p.Title, Section: section(r.URL.Path), Data: p})
+}
+
+// whyNoLeader returns a controller's own explanation. One that has restarted without a quorum has no
+// state to show, but names the missing controllers.
+func whyNoLeader(outage *client.OutageError) string {
+	for _, f := range outage.Failures {
+		if hasCode(f.Err, wire.CodeNoLeader) {
+			return messageOf(f.Err)
+		}
+	}
+	return "A quorum of the controllers must be running and connected"
 }
 
 // messageOf returns the text of an error for a page. Unlike client.Why, it leaves out the code of a refusal.

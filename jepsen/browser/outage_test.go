@@ -65,6 +65,20 @@ func (w watch) agreeOnControllers(reachable int) {
 	})
 }
 
+// newPagesName loads the overview and the Cluster page, and waits until they name the missing controllers.
+func (w watch) newPagesName(missing ...*e2e.Node) {
+	w.Helper()
+	b := w.tabs["/"].another()
+	b.expectErrors(true)
+	for _, path := range []string{"/", "/cluster"} {
+		w.c.Eventually(path+" loads", func() error { return chromedp.Do(b.ctx, chromedp.Navigate(b.origin+path)) })
+		for _, n := range missing {
+			b.waits("a missing controller on "+path, "#needs, #problems, [role=alert]", n.ID)
+		}
+	}
+	b.do(chromedp.Navigate("about:blank"))
+}
+
 // agreeOnWork waits until each page is up to date, and shows the states that rc reports.
 func (w watch) agreeOnWork() {
 	w.Helper()
@@ -153,15 +167,10 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 				`/no leader.* the state of .*\d\d:\d\d|since .*\d\d:\d\d.*no leader/s.test(document.querySelector(".freshness").innerText)`)
 		}
 	})
-	for _, path := range []string{"/", "/cluster"} {
-		fresh := first.another()
-		fresh.expectErrors(true)
-		fresh.do(chromedp.Navigate(own.URL + path))
-		for _, missing := range []*e2e.Node{leader, other} {
-			fresh.holds("a new page names "+missing.ID, fmt.Sprintf(`document.querySelector("#needs, #problems").textContent.includes(%q)`, missing.ID))
-		}
-		fresh.do(chromedp.Navigate("about:blank"))
-	}
+	w.newPagesName(leader, other)
+	own.End(syscall.SIGKILL)
+	own.Start(t) // it cannot even verify the token now
+	w.newPagesName(leader, other)
 	other.Start(t)
 	leader.Start(t)
 	w.agreeOnControllers(3)
