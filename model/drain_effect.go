@@ -46,7 +46,7 @@ func (e DrainEffect) Text(hasDeadline bool) string {
 	case StopsNow:
 		when = "is stopped immediately"
 	case StopsAtDeadline:
-		when = "is stopped at the deadline"
+		when = "is stopped if it runs past the deadline"
 	case StopsToMove:
 		when = "is stopped once GPUs are free elsewhere or only services remain"
 		if hasDeadline {

@@ -73,7 +73,7 @@ func TestPagesShowTheDeadlineOfADrain(t *testing.T) {
 	for _, path := range []string{"/hosts/box0", "/hosts/box0/drain", "/devices", "/devices/box0:gpu0", "/jobs/j-1", "/cluster"} {
 		b.shows(path, 200, drain.Deadline.Format(time.RFC3339), "!Drained", "!>drained<")
 	}
-	const fate = "is stopped at the deadline, and does not run again"
+	const fate = "is stopped if it runs past the deadline, and does not run again"
 	b.shows("/hosts/box0", 200, ">draining<", fate)
 	b.shows("/jobs/j-1", 200, fate, `Ends by</dt><dd class="num"><time datetime="`+job.Drain.EndsBy.Format(time.RFC3339))
 }

@@ -136,7 +136,7 @@ func dayLab(t testing.TB) *lab {
 			case due(2.4):
 				l.must(t, &command.DeviceFault{Device: faultyDevice, Detail: "XID 79: the GPU has fallen off the bus"})
 			case due(1.5):
-				l.must(t, &command.HostDrain{Host: drainedHost, By: "ops", Reason: "replacing a power supply"})
+				l.must(t, &command.HostDrain{Host: drainedHost, By: "ops", Reason: "replacing a power supply", DeadlineMS: new(hours(3).Milliseconds())})
 			}
 		})
 	}
@@ -176,6 +176,7 @@ func (l *lab) dayPaths(t testing.TB) map[string]string {
 		pages[name] = "/jobs/" + l.find(t, fmt.Sprintf("the job of the page %q", name), has).ID()
 	}
 	pages["storage"], pages["host-disks"] = "/storage", "/hosts/"+dayHosts[0].name
+	pages["drain"] = "/hosts/" + dayHosts[0].name + "/drain"
 	pages["hour"] = "/?back=1h"
 	pages["sweep"] = "/arrays/" + model.ArrayID(l.find(t, "the array", (*model.Job).InArray).Array)
 	pages["device"], pages["host"], pages["error"] = "/devices/"+faultyDevice, "/hosts/"+drainedHost, missing

@@ -42,6 +42,7 @@ func TestTheLongestTextsAreReadable(t *testing.T) {
 	open(t, origin).readsAll("long-", map[string]string{
 		"overview": "/", "jobs": "/jobs", "devices": "/devices", "usage": "/usage", "hosts": "/usage?by=host", "cluster": "/cluster", "hold": "/holds/new?device=" + host + ":gpu0",
 		"held": "/jobs/j-1", "running": "/jobs/j-5", "queued": "/jobs/j-18", "user": "/users/" + user, "host": "/hosts/" + host, "device": "/devices/" + host + ":gpu0",
+		"drain": "/hosts/" + host + "/drain",
 		"array": "/arrays/" + model.ArrayID(l.find(t, "the array", (*model.Job).InArray).Array),
 	})
 }

@@ -32,7 +32,7 @@ func TestADrainNamesOnlyTheJobsThatItStops(t *testing.T) {
 	})
 	want := []string{
 		"each of ann's job j-2, ann's job j-4 is being stopped, and returns to the queue",
-		"ann's job j-3 is stopped at the deadline, and returns to the queue",
+		"ann's job j-3 is stopped if it runs past the deadline, and returns to the queue",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
