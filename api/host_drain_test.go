@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -35,5 +36,22 @@ func TestThePlanTheJobAndTheTimelineAgreeAboutADrain(t *testing.T) {
 		want := during.Drain.Deadline.Add(time.Minute)
 		wantSame(t, []any{during.Stops(during.Jobs[0]), view.Drain.Host, view.Drain.Effect}, []any{true, "box", effect})
 		wantSame(t, []time.Time{*end(), view.LatestEnd()}, []time.Time{want, want})
+	})
+}
+
+func TestTheDrainOfOneHostLimitsEveryRankOfAJob(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		for _, host := range []string{"left", "right"} {
+			devices := []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "pool", Value: "pair"}}}}
+			c.must(&command.AgentRegister{Host: host, Instance: "i1", MachineID: host, Devices: devices})
+		}
+		n.submit(ofAnn(`"selector":"pool=pair","command":["true"],"hosts":2`))
+		n.ask("POST", "/v1/hosts/right/drain", `{"deadline_seconds":1200}`, 200)
+		view := fetchAs[wire.JobView](n, viewerToken, "GET", "/v1/jobs/j-1", "")
+		wantSame(t, []string{view.Job.Host(), view.Drain.Host}, []string{"left", "right"})
+		for rank, host := range []string{"left", "right"} {
+			p := fetchAs[wire.Timeline](n, viewerToken, "GET", "/v1/timeline?of="+host, "").Devices[0].Periods[0]
+			wantSame(t, []any{p.Hosts, p.Rank, p.End}, []any{2, rank, view.Drain.Drain.Deadline})
+		}
 	})
 }
