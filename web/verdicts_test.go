@@ -101,6 +101,9 @@ func TestFormsAreShownOnlyToThoseWhoCanUseThem(t *testing.T) {
 			bodies["/v1/whoami"], bodies["/v1/status"] = c.who, status
 			bodies["/v1/devices/box0:gpu0/describe"] = wire.Describe{DeviceView: wire.DeviceView{Device: wire.Device{ID: "box0:gpu0", Host: "box0", State: "ready"}}}
 			bodies["/v1/hosts/box0/drain"] = wire.DrainPlan{}
+			if c.noLeader {
+				bodies["/v1/raft/status"] = wire.RaftStatus{Node: "c1"}
+			}
 			b := open(t, &fakeAPI{bodies: bodies, noLeader: c.noLeader}, false)
 			if c.mayHold {
 				b.shows("/holds/new", 200, hold)
