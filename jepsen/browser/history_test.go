@@ -77,8 +77,11 @@ func TestResultsHaveAddressesAndAFailedArrayCanBeRunAgain(t *testing.T) {
 	b.showsResults("the preview", job, preview)
 	b.reloads()
 	b.showsResults("the preview after a reload", job, preview)
-	b.run(`history.back()`)
+	b.run(`addEventListener("popstate", () => window.listing = !!document.querySelector("#files[aria-busy]")), history.back()`)
 	b.showsResults("the list after Back", job, firstRows)
+	if !evaluate[bool](b, `window.listing`) {
+		t.Error("the panel has followed Back only at the page's next refresh")
+	}
 	b.run(`history.forward()`)
 	b.showsResults("the preview after Forward", job, preview)
 	b.click("#files h2 a")

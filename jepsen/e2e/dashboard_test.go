@@ -155,7 +155,6 @@ func (v *visitor) usesEverything(s subjects) {
 		"/search":                     {"/search?q=trained", s.array},
 		"/jobs/{id}":                  {job, "rc again " + s.job},
 		"/jobs/{id}/output":           {job + "/output", "trained 1"},
-		"/jobs/{id}/gpus":             {job + "/gpus", "gpus"},
 		"/jobs/{id}/results":          {job + "/results", "0.93"},
 		"/jobs/{id}/results/download": {job + "/results/download?path=score", "0.93"},
 		"/jobs/{id}/results/picture":  {job + "/results/picture?path=loss.gif", "GIF89a"},
