@@ -16,8 +16,8 @@ import (
 	"rcd/agent/tunnel"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/jepsen/staterows"
-	"rcd/relay"
 	"rcd/model"
+	"rcd/relay"
 	"rcd/wire"
 )
 
