@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -73,5 +74,22 @@ func TestRequestsAreCountedByPatternAndOnlyOrdinaryOnesHaveALatency(t *testing.T
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// A dashboard page cancels the reads that it no longer needs, which must not raise an alert.
+func TestACanceledRequestIsNoRejection(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	set := New()
+	busy := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = io.WriteString(w, `{"error":"overloaded"}`)
+	})
+	set.Requests().Measure(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), busy, nil)
+	scrape := httptest.NewRecorder()
+	set.Handler(slog.New(slog.DiscardHandler), func(*http.Request, Emit) {}).ServeHTTP(scrape, httptest.NewRequest(http.MethodGet, "/", nil))
+	if text := scrape.Body.String(); strings.Contains(text, "overloaded") || !strings.Contains(text, `status="503"} 1`) {
+		t.Errorf("want a request with status 503 and no rejection:\n%s", text)
 	}
 }
