@@ -44,6 +44,8 @@ type outputPanel struct {
 	Cut     bool          // there are earlier ones
 	Missing string        // why there are none
 	Closed  bool          // there will be none for this person
+	// Unreachable is true while new lines cannot arrive, because the leader or the host is missing.
+	Unreachable bool
 }
 
 // Started reports whether the job has run, so that it may have output.
@@ -141,6 +143,7 @@ func (v *visit) job() (any, error) {
 			var reading sync.WaitGroup
 			for i := range p.Outputs {
 				panel := &p.Outputs[i]
+				panel.Unreachable = v.stale || view.NoContactSince != nil && panel.Job.ID == j.ID
 				reading.Go(func() { *panel = v.output(*panel, lines) })
 			}
 			reading.Wait()

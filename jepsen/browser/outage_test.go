@@ -167,6 +167,7 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 				`/no leader.* the state of .*\d\d:\d\d|since .*\d\d:\d\d.*no leader/s.test(document.querySelector(".freshness").innerText)`)
 		}
 	})
+	log.waits("the log without a leader", "#output-state", "not live")
 	w.newPagesName(leader, other)
 	own.End(syscall.SIGKILL)
 	own.Start(t) // it cannot even verify the token now

@@ -69,6 +69,7 @@ function follow(panel) {
     if (ending || !("started" in panel.dataset)) return ending;
     if (!following.checked) return `paused since ${exactTime(heardAt)}`;
     if (Date.now() - heardAt > maxAge) return `no connection since ${exactTime(heardAt)}`;
+    if ("unreachable" in panel.dataset) return "not live"; // the page says since when, and why
     return connected ? "live" : "connecting";
   }
 

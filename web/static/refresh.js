@@ -101,6 +101,7 @@ function linkTo(others) {
   const links = Object.entries(others).map(([name, origin]) => {
     const link = document.createElement("a");
     link.href = origin + location.pathname + location.search;
+    link.className = "link";
     link.textContent = name;
     return link;
   });
