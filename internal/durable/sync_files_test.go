@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 )
 
@@ -19,5 +20,26 @@ func TestSyncFilesSkipsLinksAndReportsAMissingFile(t *testing.T) {
 	}
 	if err := SyncFiles([]string{file, filepath.Join(dir, "gone")}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v for a missing file", err)
+	}
+}
+
+// A power failure would otherwise lose a new directory, with files whose host has deleted its copy.
+func TestSyncFilesFlushesEveryDirectoryOnTheWay(t *testing.T) {
+	var flushed sync.Map
+	file := filepath.Join("results", "j-1", "out", "model")
+	err := syncFiles([]string{file}, func(path string) error {
+		flushed.Store(path, true)
+		if path == "." {
+			return errors.New("a read-only file system")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	for _, path := range []string{file, filepath.Dir(file), filepath.Join("results", "j-1"), "results", "."} {
+		if _, ok := flushed.Load(path); !ok {
+			t.Errorf("%s was not flushed", path)
+		}
 	}
 }
