@@ -158,6 +158,8 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 	other.Start(t)
 	w.agreeOnControllers(3)
 
+	hold := w.tabs["/holds/new"]
+	hold.runf(`const reason = document.querySelector('[name="reason"]'); reason.value = "debugging"; reason.dispatchEvent(new Event("input", { bubbles: true }))`)
 	other.End(syscall.SIGKILL)
 	leader.End(syscall.SIGKILL)
 	w.agreeOnControllers(1)
@@ -176,6 +178,8 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 	leader.Start(t)
 	w.agreeOnControllers(3)
 	w.agreeOnWork()
+
+	hold.holds("the typed text after the outage", `document.querySelector('[name="reason"]').value === "debugging"`)
 
 	c.MustRC("service", "rm", "chat")
 	spare.End(syscall.SIGKILL)

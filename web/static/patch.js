@@ -61,11 +61,23 @@ function patchAttributes(old, next) {
   }
 }
 
+const edited = new WeakSet(); // forms
+document.addEventListener("input", (e) => e.target.form && edited.add(e.target.form));
+
+/**
+ * Whether a node stays although the newer page lacks it. Without its chosen option, a form would choose another one.
+ * A page without a leader omits its forms, but an election is over before the person has finished typing.
+ */
+function holdsInput(node) {
+  const leaderless = document.getElementById("stale").hasChildNodes();
+  return node.selected || leaderless && (edited.has(node) || node.open);
+}
+
 /** Makes the children of old match those of next. It returns the same as patch. */
 function patchChildren(old, next) {
   const nexts = [...next.childNodes], pairs = pair(old.childNodes, nexts), kept = new Set(pairs.values());
   for (const child of [...old.childNodes]) {
-    if (!kept.has(child) && !child.selected) child.remove(); // a chosen option stays, or the form would choose another
+    if (!kept.has(child) && !holdsInput(child)) child.remove();
   }
   let whole = true, place = old.firstChild;
   for (const child of nexts) {
