@@ -21,13 +21,11 @@ type hostGroup struct {
 	Inventory   string // the hardware of all its devices
 	Uniform     bool   // they are all the same
 	Groups      []deviceGroup
-	Sampled     bool // the host has jobs, so the page polls: GPU usage changes without events
 }
 
 // show sets the groups of the devices.
 func (h *hostGroup) show(a activity, now time.Time) {
 	h.Groups = a.groupsOf(h.Devices, now)
-	h.Sampled = slices.ContainsFunc(h.Devices, func(d wire.DeviceView) bool { return d.JobID != "" })
 }
 
 type devicesPage struct {

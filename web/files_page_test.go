@@ -182,7 +182,7 @@ func TestResultsOfAHostThatIsAwayHaveANextStep(t *testing.T) {
 	if a.copies.Load() != 0 {
 		t.Error("the page of a job, which refreshes itself, has started a copy")
 	}
-	b.shows("/jobs/j-3/results", 200, "0.93", "later changes are missing", "box0 is not responding", "!data-live")
+	b.shows("/jobs/j-3/results", 200, "0.93", "later changes are missing", "box0 is not responding")
 	a.job.Work.Stored = nil
 	b.shows("/jobs/j-3/results", 200, "no copy", "rc hosts", "!any files")
 	b.shows("/jobs/j-3/results/download?path=score", 502, "rc hosts")

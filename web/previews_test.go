@@ -130,7 +130,7 @@ func withSweep(t *testing.T) (*resultsAPI, *browser) {
 func TestAnArrayShowsItsOwnerOnePictureOfEachMemberOnRequest(t *testing.T) {
 	a, b := withSweep(t)
 	b.shows("/arrays/a-1", 200, `href="/arrays/a-1/pictures"`, "rc fetch a-1", "!<img")
-	b.shows("/arrays/a-1/pictures", 200, "seed=10", "has no results", "cursor=j-14", "&lt;i&gt;.png", "!<i>", "!data-live")
+	b.shows("/arrays/a-1/pictures", 200, "seed=10", "has no results", "cursor=j-14", "&lt;i&gt;.png", "!<i>")
 	b.shows("/arrays/a-1/pictures?path=score", 200, "has no score to show", "!<img")
 	_, page := b.get("/arrays/a-1/pictures?path=loss.png")
 	if got := strings.Count(page, `<img src="/jobs/j-3/results/picture?path=loss.png`); got != picturesOnPage-1 {
