@@ -54,7 +54,7 @@ func hasLeader(seen *wire.RaftPeers) bool {
 }
 
 // askLed is ask, but tries the other nodes if the first has no leader, because it may be cut off from them.
-// With Options.Stale, the first response stands.
+// With Options.Stale, it accepts the first response.
 func askLed[T any](ctx context.Context, c *Client, nodeID, path string, led func(*T) bool) (*T, error) {
 	first, err := ask[T](ctx, c, nodeID, &call{path: path, diagnostic: true})
 	if err != nil || nodeID != "" || len(c.nodes) == 1 || c.stale != nil || led(first) {

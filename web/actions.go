@@ -13,8 +13,8 @@ import (
 	"rcd/wire"
 )
 
-// A double click submits a form twice, and the browser shows the second response. So no action has a second
-// effect, and none fails because the first request has already done its work.
+// A double click submits a form twice, and the browser shows the second response. Every action is
+// therefore idempotent, and succeeds if the first request has already done its work.
 
 // These are codes of package fsm, which the dashboard does not import.
 const (

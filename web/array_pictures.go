@@ -25,7 +25,7 @@ type picturesPage struct {
 	Cursor string
 	Name   string   // of the picture that the person has chosen, or ""
 	Names  []string // from which the person can choose
-	// MoreNames: Names has only the first pictures of some member.
+	// MoreNames is true if a member has more pictures than Names lists.
 	MoreNames bool
 	Pictures  []memberPicture
 	At        time.Time // of the listing

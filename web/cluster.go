@@ -32,7 +32,7 @@ type clusterPage struct {
 	Log       []logLine // newest first
 	Gaps      []wire.LogGap
 	Kind      string
-	BadFilter string // why the controller has refused the filter of the log, or ""
+	BadFilter string // why the controller rejected the log filter, or ""
 	Routine   bool   // the log includes routine entries
 	Paged     bool   // the log does not begin with the newest entry
 	Older     string // address of the next page of the log, or ""

@@ -2,5 +2,5 @@
 // person who looks at it could do with rc.
 //
 // Pages are complete without JavaScript. With it, static/refresh.js requests the same page every few
-// seconds, and sooner after an event of the cluster, and changes what differs.
+// seconds, or sooner after a cluster event, and applies the differences.
 package web

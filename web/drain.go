@@ -55,7 +55,8 @@ func (v *visit) confirmDrain() (any, error) {
 	return p, nil
 }
 
-// drainPlan returns the plan for a host, or nil if the host exists but the controllers have no plans.
+// drainPlan returns the plan for a host, or nil if the host exists but the controllers are too
+// old to report plans.
 func (v *visit) drainPlan(host string) (*wire.DrainPlan, error) {
 	plan, err := v.DrainPlan(v.ctx, host)
 	if _, refused := errors.AsType[*client.APIError](err); !refused {

@@ -19,7 +19,7 @@ import (
 
 const (
 	jobsOnPage = 50
-	// A page of a search for a text ends when it has read searchedJobs, newest first, or has found hitsOnPage.
+	// A text search ends its page after reading searchedJobs, newest first, or finding hitsOnPage.
 	searchedJobs = 2000
 	hitsOnPage   = 100
 	// maxJobsInResponse is the highest limit that the API accepts.

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// aliveEvery is the interval of messages without data. A browser calls a log live for ten
-	// seconds after a message, so one of them can be late.
+	// aliveEvery is the interval between keepalive messages. The page labels a log as live for ten
+	// seconds after any message, which tolerates one late keepalive.
 	aliveEvery = 4 * time.Second
 	// writeTimeout limits each write to a browser.
 	writeTimeout = 30 * time.Second

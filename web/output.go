@@ -192,7 +192,7 @@ func (v *visit) liveOutput(out socket) {
 			last = &r
 		case <-flush.C:
 		case <-alive.C:
-			if begun { // otherwise the browser would call a log live that cannot be read
+			if begun { // otherwise the page would label an unreadable log as live
 				err = out.send(message{Event: "alive"})
 			}
 		}

@@ -17,8 +17,8 @@ var errLeaderless = errors.New("no controller knows a leader")
 
 func isRefresh(r *http.Request) bool { return r.Header.Get(refreshHeader) != "" }
 
-// refreshes reports whether a browser should keep requesting a response with a status. It must not
-// repeat a form or a download, or keep presenting a token that was refused.
+// refreshes reports whether the browser should keep refreshing a response with this status. It must
+// not resubmit a form, repeat a download, or keep sending a token that was refused.
 func refreshes(r *http.Request, status int) bool {
 	p, isPage := pagesByPattern()[r.Pattern]
 	if p.subject != nil && status >= http.StatusInternalServerError {
@@ -60,7 +60,7 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 	}
 }
 
-// load returns a page with the data from read, and the visit unless there is an error.
+// load returns a page with the data from read. Unless it fails, the caller must close the visit.
 func (d *dashboard) load(r *http.Request, read func(*visit) (any, error), stale bool) (*visit, frame, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
@@ -100,7 +100,7 @@ func (v *visit) whileLed(read func(*visit) (any, error)) (any, error) {
 	cancel(nil)
 	asking.Wait()
 	if errors.Is(context.Cause(ctx), errLeaderless) {
-		return nil, errLeaderless // without an error too, because read may have omitted parts
+		return nil, errLeaderless // even if read succeeded, because it may have omitted parts
 	}
 	return data, err
 }
@@ -111,7 +111,7 @@ type staleState struct {
 	At  time.Time
 }
 
-// staleState returns nil if the page shows no state.
+// staleState returns nil if the page has read no cluster state.
 func (v *visit) staleState() *staleState {
 	_, age, ok := v.StaleRead()
 	if !ok {

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// pageTimeout limits the requests for one page, and then those for its last known state.
+	// pageTimeout limits the reads for one page. Falling back to the last known state restarts it.
 	pageTimeout = 10 * time.Second
 	// readTimeout limits how long a page waits for a leader before it shows that state.
 	readTimeout = 3 * time.Second
@@ -171,8 +171,8 @@ type visit struct {
 type page struct {
 	template string
 	data     func(*visit) (any, error)
-	// subject is set for a page whose data starts work on hosts. Such a page says when it was
-	// made, and a refresh calls only subject, to learn whether the page still exists.
+	// subject is set if loading the page's data starts work on hosts. Such a page shows when it was
+	// loaded, and a refresh calls only subject, to check that its job or array still exists.
 	subject func(*visit) (any, error)
 }
 

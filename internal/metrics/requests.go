@@ -54,7 +54,7 @@ func (q *Requests) Measure(w http.ResponseWriter, r *http.Request, next http.Han
 		route := cmp.Or(r.Pattern, other)
 		q.total.WithLabelValues(route, strconv.Itoa(out.status)).Inc()
 		switch {
-		case out.isRejection() && r.Context().Err() != nil: // the client has canceled it, which is no overload
+		case out.isRejection() && r.Context().Err() != nil: // canceled by the client, so not a sign of overload
 		case out.isRejection():
 			q.rejected.WithLabelValues(route, cmp.Or(out.code, other)).Inc()
 		case out.isDocument && !waits(r):

@@ -1,8 +1,8 @@
 // Shows the output of a job as it arrives. The server sends HTML that it has made from the bytes of the job:
 // lines that are complete, and the last ones, which a program can still change.
 //
-// A connection begins by replacing the text with the last lines. So the log stands still, and says since when, while
-// the person scrolls back or selects text.
+// A connection begins by replacing the text with the last lines. The log therefore disconnects, and shows when it
+// paused, while the person scrolls back or selects text.
 
 import { hasSelection } from "/static/patch.js";
 import { maxAge } from "/static/refresh.js";

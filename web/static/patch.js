@@ -73,7 +73,7 @@ function holdsInput(node) {
   return node.selected || leaderless && (edited.has(node) || node.open);
 }
 
-/** Makes the children of old match those of next. It returns the same as patch. */
+/** Makes the children of old match those of next. It returns false if a part was skipped; see patch. */
 function patchChildren(old, next) {
   const nexts = [...next.childNodes], pairs = pair(old.childNodes, nexts), kept = new Set(pairs.values());
   for (const child of [...old.childNodes]) {
@@ -90,7 +90,7 @@ function patchChildren(old, next) {
   return whole;
 }
 
-/** Makes old match next, and takes nodes from next. It returns false if it has left out a log with selected text. */
+/** Makes old match next, and takes nodes from next. It returns false if it skipped a log with selected text. */
 export function patch(old, next) {
   if (old.isEqualNode(next)) return true;
   if (old.nodeType !== Node.ELEMENT_NODE) {

@@ -1,21 +1,21 @@
 // Keeps every page fresh by one rule: a visible page shows what a reload would have shown at most ten seconds ago, or
-// it says since when it is out of date, and why. A hidden page sends nothing.
+// it says when it was last updated, and why it is out of date. A hidden page sends no requests.
 import { patch } from "/static/patch.js";
 import { receive } from "/static/socket.js";
 import { exactTime, setClock, showTimes } from "/static/times.js";
 
 // All in ms.
 export const maxAge = 10000;
-const period = 5000; // between the starts of two requests, which leaves each of them as long to finish
+const period = 5000; // between the starts of two requests, so each has maxAge - period to finish
 const minPause = 1000; // between two requests
-const busyShare = 20; // for an event, a request that took t is followed by a pause of 20 t, up to the period
-const requestLimit = 30000; // after which a request has failed, so that the next one can begin
+const busyShare = 20; // after an event, the pause is this many times the last request's duration, up to the period
+const requestLimit = 30000; // a slower request is aborted, so that the next one can begin
 
 const slow = "The controller is slow or not responding.";
 const notice = document.getElementById("connection");
 
 let shownAt = performance.timeOrigin; // when the request for the state on the page began
-let why = slow; // the page is older than maxAge, if it is
+let why = slow; // the reason to show once the page is older than maxAge
 let last = { begun: shownAt, ended: Date.now() }; // the latest request
 let loading = false, changed = false, timer, endEvents;
 
@@ -26,7 +26,7 @@ function showAge() {
   if (!notice.hidden && line.textContent !== text) line.textContent = text; // screen readers announce each change
 }
 
-/** Applies a newer copy of the page, and returns the same as patch. */
+/** Applies a newer copy of the page. It returns false if a part was skipped; see patch. */
 function update(fresh) {
   setClock(fresh);
   showTimes(fresh);
@@ -53,7 +53,7 @@ async function load() {
   } catch {
     return "The controller is not responding.";
   }
-  if (response.status === 204) return ""; // the page says itself how old its contents are
+  if (response.status === 204) return ""; // the page already shows the age of its contents
   if (fresh.body.dataset.status === document.body.dataset.status) {
     return update(fresh) ? "" : "The log stays as it is while its text is selected.";
   }
@@ -120,7 +120,7 @@ function followVisibility() {
 
 if ("status" in document.body.dataset) {
   document.addEventListener("visibilitychange", followVisibility);
-  // A second click must send the same form as the first, whatever that has changed.
+  // Freeze a submitted form, so that a second click sends the same values even if a refresh comes in between.
   document.addEventListener("submit", (e) => e.target.toggleAttribute("data-own", e.target.method === "post"));
   addEventListener("pageshow", () => document.querySelector("form[data-own]")?.removeAttribute("data-own")); // after Back
   setInterval(showAge, 250);

@@ -1,4 +1,4 @@
-// Shows times in the time zone of the browser, and ages by the time of the cluster.
+// Shows times in the time zone of the browser, and computes ages from the cluster's clock.
 import { setText } from "/static/patch.js";
 
 let lead = 0; // ms by which the time of the cluster is ahead of this machine

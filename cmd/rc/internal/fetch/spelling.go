@@ -104,8 +104,8 @@ func (t *transfer) spellingWarnings() (warnings []string) {
 	for _, r := range t.results {
 		for name := r.name; !seen[name]; name = path.Dir(name) {
 			seen[name] = true
-			// The disk had no other spelling of what this fetch has just created. Listing the
-			// directories of a large array would take a tenth of its fetch.
+			// A path that this fetch created cannot have had another spelling. Listing the
+			// directories of a large array would add a tenth to the time of its fetch.
 			isNewFile := r.moved && r.at == name && t.to.created[path.Dir(name)]
 			if isNewFile || t.to.created[name] {
 				continue
