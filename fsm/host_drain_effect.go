@@ -13,11 +13,14 @@ import (
 // DrainEffect returns what the drain of its host does to an active job. If the host is not being
 // drained, it returns what a new drain would do.
 func (v *View) DrainEffect(j *model.Job) model.DrainEffect {
-	when, cause := v.drainStop(j, v.agents.get(j.Host)), v.drainCause(j)
+	host := v.agents.get(j.Host)
+	when, cause := v.drainStop(j, host), v.drainCause(j)
 	outer := v.jobs.get(j.Hold)
 	switch {
 	case j.KillRequested:
 		when, cause = model.StopsAlready, j.KillCause
+	case shuttingDown(host): // its agent stops the job
+		when = model.StopsNow
 	case outer != nil && outer.State.Active(): // it ends with the job or hold that contains it
 		when = v.DrainEffect(outer).When
 	case when == model.StopsToMove && !slices.ContainsFunc(v.LiveJobsOn(j.Host), v.isOtherWork):

@@ -103,3 +103,12 @@ func TestTheEarliestDeadlineOnAnyHostOfAJobApplies(t *testing.T) {
 		}
 	}
 }
+
+func TestNoJobContinuesOnAHostThatShutsDown(t *testing.T) {
+	l := workHosts(t, "a")
+	j := l.running(l.queued(selecting("vram")))
+	l.ok(&command.HostDrain{Host: j.Host, Shutdown: true})
+	if got := l.m.View().DrainEffect(l.job(j.Number)).When; got != model.StopsNow {
+		t.Errorf("the job stops %v, want %v", got, model.StopsNow)
+	}
+}
