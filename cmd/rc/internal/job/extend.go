@@ -16,10 +16,11 @@ func (c Cluster) Extend(ctx context.Context, id, submitter string, newLimit func
 	if err := NoArray(id); err != nil {
 		return nil, "", err
 	}
-	job, err := c.Client.Job(ctx, id)
+	view, err := c.Client.JobView(ctx, id)
 	if err != nil {
 		return nil, "", err
 	}
+	job := &view.Job
 	if job.ID != id { // reads accept a prefix of an ID
 		return nil, "", failure.NotFound(fmt.Sprintf("no such job %q; use the complete ID that rc jobs shows", id))
 	}
@@ -34,8 +35,12 @@ func (c Cluster) Extend(ctx context.Context, id, submitter string, newLimit func
 		return job, fmt.Sprintf("%s %s continues; its GPU idle timer was reset", job.Kind, job.ID), nil
 	}
 	text := fmt.Sprintf("the time limit of job %s is now %s", job.ID, human.Duration(time.Duration(job.MaxRuntimeSeconds)*time.Second))
-	if end := job.LatestEnd(); !end.IsZero() {
+	view.Job = *job
+	if end := view.LatestEnd(); !end.IsZero() {
 		text += "; it ends at " + human.LocalTime(end)
+		if end.Before(job.LatestEnd()) {
+			text += ", because its host is being drained"
+		}
 	}
 	return job, text, nil
 }

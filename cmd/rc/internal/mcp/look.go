@@ -311,7 +311,7 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 	if err := describe.PrintDevice(w, d, t.Now(), false); err != nil || d.JobID == "" {
 		return err
 	}
-	holder, err := t.client.Job(ctx, d.JobID)
+	holder, err := t.client.JobView(ctx, d.JobID)
 	if err != nil {
 		return err
 	}
@@ -321,8 +321,8 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 		free = d.ClaimedFor + " gets it next"
 	case d.Preemptible:
 		free = "its job can be preempted by a regular job"
-	case d.Kind == describe.KindHold && holder.EndBy != nil: // a job can take it over
-		free = "its hold ends " + describe.AtTheLatest(*holder.EndBy, t.Now()) + " at the latest"
+	case d.Kind == describe.KindHold && holder.Job.EndBy != nil: // a job can take it over
+		free = "its hold ends " + describe.AtTheLatest(*holder.Job.EndBy, t.Now()) + " at the latest"
 	case !end.IsZero():
 		free = "its job ends " + describe.AtTheLatest(end, t.Now()) + " at the latest"
 	}
