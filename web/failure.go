@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"time"
 
 	"rcd/client"
 	"rcd/internal/turns"
@@ -44,6 +45,8 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case isOutage && outage.Code() == wire.CodeNoLeader:
 		status, p.Title = http.StatusServiceUnavailable, "The cluster has no leader"
 		p.Text = whyNoLeader(outage) + ". Running jobs are not affected. For details, run rc status."
+	case errors.Is(err, errLeaderless):
+		status, p.Title, p.Text = http.StatusServiceUnavailable, "The cluster has no leader", "Running jobs are not affected."
 	case errors.Is(err, turns.ErrBusy), isOutage && outage.Code() == wire.CodeOverloaded:
 		status, p.Title = http.StatusServiceUnavailable, "The controller is busy"
 		p.Text = "It is receiving more requests than it can serve. Try again in a few seconds. Running jobs are not affected."
@@ -57,6 +60,9 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 		status, p.Title = http.StatusServiceUnavailable, "No controller is responding"
 	default:
 		d.Logger.Warn("dashboard request failed", "path", r.URL.Path, "err", err)
+	}
+	if r.Method == http.MethodGet && !refreshes(r, status) {
+		p.At = d.clock.Now()
 	}
 	d.render(w, r, status, "error.html", frame{Title: p.Title, Section: section(r.URL.Path), Data: p})
 }
@@ -81,7 +87,10 @@ func messageOf(err error) string {
 }
 
 // problem is the data of the page that reports an error.
-type problem struct{ Title, Text, Back string }
+type problem struct {
+	Title, Text, Back string
+	At                time.Time // zero if the page updates itself, or cannot be reloaded
+}
 
 // backOf returns the path of the page from which a request came.
 func backOf(r *http.Request) string {

@@ -143,7 +143,7 @@ func (v *visit) job() (any, error) {
 			var reading sync.WaitGroup
 			for i := range p.Outputs {
 				panel := &p.Outputs[i]
-				panel.Unreachable = v.stale || view.NoContactSince != nil && panel.Job.ID == j.ID
+				panel.Unreachable = v.stale || panel.Job.NoContact
 				reading.Go(func() { *panel = v.output(*panel, lines) })
 			}
 			reading.Wait()

@@ -201,7 +201,7 @@ func (v *visit) liveOutput(out socket) {
 			err = out.send(message{Event: "output", Data: part})
 		}
 		if last != nil {
-			if err == nil {
+			if err == nil && !errors.Is(last.err, client.ErrUnreachable) { // after an outage, the browser reconnects
 				_ = out.send(message{Event: "end", Data: endText(last.end, last.err)})
 			}
 			return

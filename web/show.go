@@ -39,7 +39,9 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 			read = p.subject
 		}
 		v, f, err := d.load(r, read, false)
-		if outage, ok := errors.AsType[*client.OutageError](err); ok && outage.StaleHelps() || errors.Is(err, errLeaderless) {
+		outage, isOutage := errors.AsType[*client.OutageError](err)
+		staleHelps := isOutage && outage.StaleHelps() || errors.Is(err, errLeaderless)
+		if staleHelps && !onlySubject {
 			v, f, err = d.load(r, read, true)
 		}
 		if err != nil {

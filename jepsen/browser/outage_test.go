@@ -164,10 +164,8 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 	leader.End(syscall.SIGKILL)
 	w.agreeOnControllers(1)
 	w.each(func(path string, b *tab) {
-		if path != "/jobs/j-1/results" { // it says when it was made
-			b.waitsFor(path+" says since when it is stale, and why",
-				`/no leader.* the state of .*\d\d:\d\d|since .*\d\d:\d\d.*no leader/s.test(document.querySelector(".freshness").innerText)`)
-		}
+		b.waitsFor(path+" says since when it is stale, and why",
+			`/no leader.* the state of .*\d\d:\d\d|since .*\d\d:\d\d.*no leader/s.test(document.querySelector(".freshness").innerText)`)
 	})
 	log.waits("the log without a leader", "#output-state", "not live")
 	w.newPagesName(leader, other)

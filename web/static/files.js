@@ -1,7 +1,7 @@
 // Shows the results on the page of a job or an array. A request can start copies on a host, so there is one for each
 // click and each step in the history. A job also has one when its page is first seen, and one when its state changes.
 // There is no timer.
-import { showTimes } from "/static/times.js";
+import { exactTime, showTimes } from "/static/times.js";
 
 const panel = document.getElementById("files");
 let listed, request; // listed is the address of the panel and the state of the job at the last request
@@ -45,7 +45,8 @@ async function show(next) {
   if (!fresh) {
     const notice = document.createElement("p");
     notice.className = "notice warn";
-    notice.textContent = page?.querySelector("main p")?.textContent ?? "The controller is not responding. Try again later.";
+    const reason = page?.querySelector("main p")?.textContent ?? "The controller is not responding.";
+    notice.textContent = `The request failed at ${exactTime(Date.now())}; reload the page to try again. ${reason}`;
     panel.querySelector(".notice")?.remove();
     panel.firstElementChild.after(notice);
     return;

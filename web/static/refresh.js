@@ -53,7 +53,10 @@ async function load() {
   } catch {
     return "The controller is not responding.";
   }
-  if (response.status === 204) return ""; // the page already shows the age of its contents
+  if (response.status === 204) { // the page already shows the age of its contents
+    document.getElementById("stale").replaceChildren(); // there is a leader
+    return "";
+  }
   if (fresh.body.dataset.status === document.body.dataset.status) {
     return update(fresh) ? "" : "The log stays as it is while its text is selected.";
   }
