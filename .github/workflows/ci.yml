@@ -13,7 +13,7 @@ permissions:
 
 env:
   # The latest patch of it. go.mod names the first one, which scripts/release refuses.
-  GO_VERSION: "1.26"
+  GO_VERSION: "1.27"
 
 jobs:
   test:

@@ -28,7 +28,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # as GO_VERSION in ci.yml
+          go-version: "1.27" # as GO_VERSION in ci.yml
           check-latest: true
           cache: false # root has its own caches
       - name: Run .ci/run as root

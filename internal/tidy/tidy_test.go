@@ -120,7 +120,7 @@ func TestALongFileIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module rcd\n\ngo 1.26\n"), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module rcd\n\ngo 1.27\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	write("wire/doc.go", maxLines)
@@ -139,7 +139,7 @@ func TestALongFileIsReported(t *testing.T) {
 func TestWhatDoesNotCompileIsAnError(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":     "module rcd\n\ngo 1.26\n",
+		"go.mod":     "module rcd\n\ngo 1.27\n",
 		"fsm/fsm.go": "// Package fsm is broken.\npackage fsm\n\nvar x int = \"text\"\n",
 	} {
 		path := filepath.Join(dir, filepath.FromSlash(name))

@@ -31,25 +31,25 @@ func TestAnOldGoBuildsWithAWarningAndMakesNoRelease(t *testing.T) {
 	t.Setenv("RC_VERSION", "")
 	for version, fixed := range map[string]bool{
 		"go1.9.20":                      false,
-		"go1.25.12":                     false,
-		"go1.26":                        false,
-		"go1.26rc9":                     false,
-		"go1.26.0":                      false,
-		"go1.26.7":                      false,
-		"go1.26.7-X:nodwarf5":           false,
-		"go1.26.7 (Red Hat 1.26.9-1)":   false,
-		"go1.26-devel_9a2b3c Tue Oct 7": false,
-		"devel go1.26-9a2b3c Tue Oct 7": false,
+		"go1.26.12":                     false,
+		"go1.27":                        false,
+		"go1.27rc9":                     false,
+		"go1.27.0":                      false,
+		"go1.27.4":                      false,
+		"go1.27.4-X:nodwarf5":           false,
+		"go1.27.4 (Red Hat 1.27.9-1)":   false,
+		"go1.27-devel_9a2b3c Tue Oct 7": false,
+		"devel go1.27-9a2b3c Tue Oct 7": false,
 		"devel +9a2b3c":                 false,
 		"":                              false,
-		"go1.26.8":                      true,
-		"go1.26.8-X:nodwarf5":           true,
-		"go1.26.8 X:boringcrypto":       true,
-		"go1.26.10":                     true,
-		"go1.27rc1":                     true,
-		"go1.27.0":                      true,
-		"go1.27-devel_9a2b3c Tue Oct 6": true,
-		"devel go1.27-9a2b3c Tue Oct 6": true,
+		"go1.27.5":                      true,
+		"go1.27.5-X:nodwarf5":           true,
+		"go1.27.5 X:boringcrypto":       true,
+		"go1.27.10":                     true,
+		"go1.28rc1":                     true,
+		"go1.28.0":                      true,
+		"go1.28-devel_9a2b3c Tue Oct 6": true,
+		"devel go1.28-9a2b3c Tue Oct 6": true,
 		"go1.100.0":                     true,
 		"go2.0.0":                       true,
 	} {
@@ -67,7 +67,7 @@ func TestAnOldGoBuildsWithAWarningAndMakesNoRelease(t *testing.T) {
 				if cmd.ProcessState.ExitCode() != code {
 					t.Errorf("%s: %v, want exit code %d\n%s", script, err, code, &stderr)
 				}
-				if advises := strings.Contains(stderr.String(), "GOTOOLCHAIN=go1.26.8"); advises == fixed {
+				if advises := strings.Contains(stderr.String(), "GOTOOLCHAIN=go1.27.5"); advises == fixed {
 					t.Errorf("%s prints %q; want advice: %t", script, &stderr, !fixed)
 				}
 			}
