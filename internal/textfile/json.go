@@ -38,8 +38,8 @@ func JSONError(text []byte, err error) error {
 	if !errors.As(err, &syntax) || !errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) || syntax.Offset == 0 {
 		return err
 	}
-	at := int(syntax.Offset) - 1
-	r, _ := utf8.DecodeRune(text[at:])
+	r, size := utf8.DecodeLastRune(text[:syntax.Offset])
+	at := int(syntax.Offset) - size
 	before := bytes.TrimSpace(text[:at])
 	switch {
 	case r == '\'' || (r >= '‘' && r <= '„'):
