@@ -12,7 +12,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
-	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/dgxa100"
+	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/server"
 )
 
 // upgrade is a host whose driver a test upgrades, inside a synctest bubble.
@@ -130,9 +130,9 @@ func TestACheckWithoutAClearResultRemovesNoGPU(t *testing.T) {
 }
 
 func TestAnErrorOfTheHostIsNoLostGPU(t *testing.T) {
-	for name, fail := range map[string]func(*dgxa100.Server){
-		"init": func(s *dgxa100.Server) { s.InitFunc = func() nvml.Return { return nvml.ERROR_IRQ_ISSUE } },
-		"count": func(s *dgxa100.Server) {
+	for name, fail := range map[string]func(*server.Server){
+		"init": func(s *server.Server) { s.InitFunc = func() nvml.Return { return nvml.ERROR_IRQ_ISSUE } },
+		"count": func(s *server.Server) {
 			s.DeviceGetCountFunc = func() (int, nvml.Return) { return 0, nvml.ERROR_GPU_IS_LOST }
 		},
 	} {

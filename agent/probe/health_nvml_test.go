@@ -16,7 +16,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
-	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/dgxa100"
+	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/server"
 
 	"rcd/internal/await"
 )
@@ -87,7 +87,7 @@ func addHealth(d *mock.Device) *fakeHealth {
 }
 
 // eachModel runs a test for a machine of each model, whose first GPU has health functions.
-func eachModel(t *testing.T, f func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth)) {
+func eachModel(t *testing.T, f func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth)) {
 	for model := range fleets {
 		t.Run(model, func(t *testing.T) {
 			t.Parallel()
@@ -142,7 +142,7 @@ func (s *fakeHealth) drained(t *testing.T) {
 }
 
 func TestUseOfGPU(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		s.used = 3 << 30
 		s.compute = []nvml.ProcessInfo{{Pid: 4711, UsedGpuMemory: 1203 << 20}, {Pid: 12, UsedGpuMemory: math.MaxUint64}}
 		s.graphics = []nvml.ProcessInfo{{Pid: 4711, UsedGpuMemory: 10}, {Pid: 5, UsedGpuMemory: 7}}
@@ -176,7 +176,7 @@ func TestUseOfGPU(t *testing.T) {
 // A GPU that uses the memory of the host (GB10, Jetson) reports that it does not support this
 // query. That is not a failure of the driver.
 func TestGPUWithoutOwnMemoryListsProcesses(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		s.compute = []nvml.ProcessInfo{{Pid: 4711, UsedGpuMemory: math.MaxUint64}}
 		d := card(m, 0)
 		d.GetMemoryInfo_v2Func = func() (nvml.Memory_v2, nvml.Return) { return nvml.Memory_v2{}, nvml.ERROR_NOT_SUPPORTED }
@@ -188,7 +188,7 @@ func TestGPUWithoutOwnMemoryListsProcesses(t *testing.T) {
 }
 
 func TestWatchReportsErrors(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		card(m, 0).GetMemoryInfoFunc = func() (nvml.Memory, nvml.Return) { return nvml.Memory{}, nvml.ERROR_GPU_IS_LOST }
 		l := listen(t, n, "GPU-00")
 		s.queue <- nvml.EventData{EventType: nvml.EventTypeXidCriticalError, EventData: 31}
@@ -212,7 +212,7 @@ func TestWatchReportsErrors(t *testing.T) {
 }
 
 func TestWatchWithoutEvents(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		s.events = nvml.EventTypeXidCriticalError // a board without ECC
 		l := listen(t, n, "GPU-00")
 		s.queue <- nvml.EventData{EventType: nvml.EventTypeXidCriticalError, EventData: 8}
@@ -232,7 +232,7 @@ func TestWatchWithoutEvents(t *testing.T) {
 }
 
 func TestWatchOfInstance(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		d := card(m, 0)
 		instance := &mock.Device{
 			GetDeviceHandleFromMigDeviceHandleFunc: func() (nvml.Device, nvml.Return) { return d, nvml.SUCCESS },
@@ -265,7 +265,7 @@ func TestWatchOfInstance(t *testing.T) {
 }
 
 func TestStateOfGPU(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		s.uncorrected, s.pending, s.failed, s.recovery = 3, true, true, 1
 		if st, err := n.State(t.Context(), "GPU-00"); err != nil || st != (State{3, true, true, "a reset of the GPU", true, true, 0, false, Clocks{}}) {
 			t.Errorf("%+v, %v", st, err)
@@ -303,7 +303,7 @@ func TestStateOfGPU(t *testing.T) {
 }
 
 func TestHangingGPUBlocksNoOtherCalls(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		other := addHealth(&card(m, 1).Device)
 		l := listen(t, n, "GPU-00")
 		s.queue <- nvml.EventData{EventType: nvml.EventTypeXidCriticalError, EventData: 45}
@@ -329,7 +329,7 @@ func TestHangingGPUBlocksNoOtherCalls(t *testing.T) {
 }
 
 func TestHangingWatchEndsWithContext(t *testing.T) {
-	eachModel(t, func(t *testing.T, n *NVML, m *dgxa100.Server, s *fakeHealth) {
+	eachModel(t, func(t *testing.T, n *NVML, m *server.Server, s *fakeHealth) {
 		back, waits := make(chan struct{}), make(chan struct{}, 1)
 		t.Cleanup(func() { close(back) })
 		m.EventSetCreateFunc = func() (nvml.EventSet, nvml.Return) { return &mock.EventSet{}, nvml.SUCCESS }

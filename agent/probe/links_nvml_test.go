@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
-	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/dgxa100"
+	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/server"
 
 	"rcd/model"
 )
@@ -25,7 +25,7 @@ const (
 )
 
 // link sets the other end of each NVLink of a GPU.
-func link(d *dgxa100.Device, ends ...int) {
+func link(d *server.Device, ends ...int) {
 	d.GetNvLinkStateFunc = func(link int) (nvml.EnableState, nvml.Return) {
 		switch {
 		case link >= len(ends):
@@ -68,7 +68,7 @@ func islands(t *testing.T, n *NVML) (text string) {
 func TestGPUsThatNVLinksConnectShareALabel(t *testing.T) {
 	for name, tc := range map[string]struct {
 		links  [][]int
-		change func(*dgxa100.Server)
+		change func(*server.Server)
 		want   string
 	}{
 		"none":              {want: "--------"},
@@ -78,12 +78,12 @@ func TestGPUsThatNVLinksConnectShareALabel(t *testing.T) {
 		"alone on a switch": {links: [][]int{{toSwitch}}, want: "--------"},
 		"CPU":               {links: [][]int{{toCPU}, {toCPU}}, want: "--------"},
 		"hidden peers":      {links: [][]int{{toHidden}, {toHidden}}, want: "--------"},
-		"other indexes":     {[][]int{{1}, {0}, {3}, {2}}, func(s *dgxa100.Server) { permute(s, 3, 1, 2, 0) }, "0022"},
-		"split":             {[][]int{{1}, {0}, {toSwitch}, {toSwitch}, {toSwitch}}, func(s *dgxa100.Server) { split(card(s, 1), "1g.5gb", 4864, 0); split(card(s, 2), "1g.5gb", 4864, 0) }, "---33---"},
-		"refused by the fabric": {[][]int{{toSwitch}, {toSwitch}, {toSwitch}}, func(s *dgxa100.Server) {
+		"other indexes":     {[][]int{{1}, {0}, {3}, {2}}, func(s *server.Server) { permute(s, 3, 1, 2, 0) }, "0022"},
+		"split":             {[][]int{{1}, {0}, {toSwitch}, {toSwitch}, {toSwitch}}, func(s *server.Server) { split(card(s, 1), "1g.5gb", 4864, 0); split(card(s, 2), "1g.5gb", 4864, 0) }, "---33---"},
+		"refused by the fabric": {[][]int{{toSwitch}, {toSwitch}, {toSwitch}}, func(s *server.Server) {
 			setFabric(card(s, 0), nvml.GPU_FABRIC_STATE_COMPLETED, nvml.ERROR_INSUFFICIENT_RESOURCES)
 		}, "-11-----"},
-		"switch of an old driver": {[][]int{{toSwitch}, {toSwitch}}, func(s *dgxa100.Server) {
+		"switch of an old driver": {[][]int{{toSwitch}, {toSwitch}}, func(s *server.Server) {
 			for slot := range 2 {
 				card(s, slot).GetNvLinkRemoteDeviceTypeFunc = func(int) (nvml.IntNvLinkDeviceType, nvml.Return) { return 0, nvml.ERROR_FUNCTION_NOT_FOUND }
 			}
@@ -106,14 +106,14 @@ func TestAnIslandOutlastsFailedQueriesButNotItsLinks(t *testing.T) {
 	s := fleet("dgxa100")
 	n := newTestNVML(t, s)
 	for _, step := range []struct {
-		change func(d *dgxa100.Device, other int)
+		change func(d *server.Device, other int)
 		want   string
 	}{
-		{func(d *dgxa100.Device, other int) { link(d, other) }, "00------"},
-		{func(d *dgxa100.Device, _ int) {
+		{func(d *server.Device, other int) { link(d, other) }, "00------"},
+		{func(d *server.Device, _ int) {
 			d.GetNvLinkStateFunc = func(int) (nvml.EnableState, nvml.Return) { return 0, nvml.ERROR_UNKNOWN }
 		}, "00------"},
-		{func(d *dgxa100.Device, _ int) { link(d, down) }, "--------"},
+		{func(d *server.Device, _ int) { link(d, down) }, "--------"},
 	} {
 		step.change(card(s, 0), 1)
 		step.change(card(s, 1), 0)
@@ -123,7 +123,7 @@ func TestAnIslandOutlastsFailedQueriesButNotItsLinks(t *testing.T) {
 	}
 }
 
-func setFabric(d *dgxa100.Device, state uint8, status nvml.Return) {
+func setFabric(d *server.Device, state uint8, status nvml.Return) {
 	d.GetGpuFabricInfoFunc = func() (nvml.GpuFabricInfo, nvml.Return) {
 		return nvml.GpuFabricInfo{State: state, Status: uint32(status)}, nvml.SUCCESS
 	}
