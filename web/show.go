@@ -39,9 +39,7 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 			read = p.subject
 		}
 		v, f, err := d.load(r, read, false)
-		outage, isOutage := errors.AsType[*client.OutageError](err)
-		staleHelps := isOutage && outage.StaleHelps() || errors.Is(err, errLeaderless)
-		if staleHelps && !onlySubject {
+		if staleHelps(err) && !onlySubject {
 			v, f, err = d.load(r, read, true)
 		}
 		if err != nil {
@@ -60,6 +58,14 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 		}
 		d.render(out, r, http.StatusOK, p.template, f)
 	}
+}
+
+// staleHelps reports whether a page that has failed with err could show the last known state.
+func staleHelps(err error) bool {
+	if outage, ok := errors.AsType[*client.OutageError](err); ok {
+		return outage.StaleHelps()
+	}
+	return errors.Is(err, errLeaderless)
 }
 
 // load returns a page with the data from read. Unless it fails, the caller must close the visit.
