@@ -25,14 +25,23 @@ type watch struct {
 	tabs map[string]*tab // by path
 }
 
-// cli returns the JSON output of rc.
-func cli[T any](w watch, args ...string) (value T) {
-	w.Helper()
+// tryCLI returns the JSON output of rc.
+func tryCLI[T any](w watch, args ...string) (value T, err error) {
 	cmd, stdout, stderr := w.c.RC(w.Context(), append(args, "-o", "json")...)
 	_ = cmd.Run() // rc status fails unless the cluster is healthy
 	if err := json.Unmarshal(stdout.Bytes(), &value); err != nil {
-		w.Fatalf("rc %s: %v\n%s%s", args, err, stdout, stderr)
+		return value, fmt.Errorf("rc %s: %w\n%s%s", args, err, stdout, stderr)
 	}
+	return value, nil
+}
+
+// cli is like tryCLI, but waits until rc succeeds.
+func cli[T any](w watch, args ...string) (value T) {
+	w.Helper()
+	w.c.Eventually("JSON from rc", func() (err error) {
+		value, err = tryCLI[T](w, args...)
+		return err
+	})
 	return value
 }
 
@@ -49,7 +58,10 @@ func (w watch) agreeOnControllers(reachable int) {
 	w.Helper()
 	headlines := map[wire.Health]string{wire.Healthy: "Healthy", wire.Degraded: "Needs attention", wire.Unavailable: "Unavailable"}
 	w.c.Eventually("pages that agree with rc status", func() error {
-		s := cli[wire.Status](w, "status")
+		s, err := tryCLI[wire.Status](w, "status")
+		if err != nil {
+			return err
+		}
 		if s.Controllers.Reachable != reachable || s.Controllers.Kept() == (s.Health == wire.Unavailable) {
 			return fmt.Errorf("%s; %s", s.HealthLine(), s.QuorumLine())
 		}
@@ -116,8 +128,9 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 		{"service", "set", "chat", "-d", "box:gpu2", "--", "python3", "-m", "http.server", "--bind", "127.0.0.1", "{port}"},
 	} {
 		cmd, _, stderr := c.RC(t.Context(), args...)
-		if cmd.Env = c.Env(token); cmd.Run() != nil {
-			t.Fatalf("rc %s: %s", args, stderr)
+		cmd.Env = c.Env(token)
+		if err := cmd.Run(); err != nil {
+			t.Fatalf("rc %s: %v\n%s", args, err, stderr)
 		}
 	}
 	leader := c.Leader()
@@ -141,20 +154,15 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 	log.waits("the end of a long log", "#output", "2999\n3000")
 	log.holds("the way to its beginning", `document.querySelector('.cut-log a[href="/jobs/j-1/output"]').checkVisibility()`)
 
-	lastChange := func() uint64 {
-		var log wire.RaftLog
-		_, body, err := c.Get(leader, "/v1/raft/log?newest=true&routine=false&n=1")
-		if err != nil || json.Unmarshal(body, &log) != nil || len(log.Entries) != 1 {
-			t.Fatalf("the log: %s, %v", body, err)
-		}
-		return log.Entries[0].Index
+	// Nothing writes to the log now, but a busy machine can cause an election. So that no event
+	// helps them, these two pages lose their sockets.
+	for _, b := range []*tab{w.tabs["/"], w.tabs["/cluster"]} {
+		b.runf(`window.WebSocket = class { close() {} }`)
+		b.hide(true)
+		b.hide(false)
 	}
-	before := lastChange()
 	other.End(syscall.SIGKILL)
 	w.agreeOnControllers(2)
-	if after := lastChange(); after != before {
-		t.Errorf("the log is not quiet, so an event may have updated the pages:\n%s", c.MustRC("raft", "log"))
-	}
 	other.Start(t)
 	w.agreeOnControllers(3)
 
