@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
+	"rcd/internal/httpstream"
 	"rcd/internal/version"
 	"rcd/wire"
 )
@@ -43,7 +44,7 @@ func (c *Client) Proxy() http.Handler {
 			FlushInterval: -1,
 			ErrorHandler:  f.fail,
 			ErrorLog:      log.New(io.Discard, "", 0),
-		}).ServeHTTP(w, r.WithContext(ctx))
+		}).ServeHTTP(w, httpstream.KeepBody(r.WithContext(ctx)))
 	})
 }
 

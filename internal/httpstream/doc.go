@@ -3,4 +3,6 @@
 //
 // The client calls NewClient and Connect, the other side Serve and Join. The bodies of a request and of
 // its response are the two directions of a connection.
+//
+// KeepBody lets a reverse proxy carry such bodies, which stay open in both directions.
 package httpstream

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/httpstream"
 	"rcd/model"
 	"rcd/session"
 	"rcd/wire"
@@ -68,7 +69,7 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, failed error) { err = failed },
 	}
 	result = Cut // stays Cut if the proxy aborts the handler
-	x.proxy.ServeHTTP(w, r)
+	x.proxy.ServeHTTP(w, httpstream.KeepBody(r))
 	refused, isRefusal := errors.AsType[*wire.ServiceRefusal](err)
 	switch {
 	case err == nil:

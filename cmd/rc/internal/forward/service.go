@@ -20,6 +20,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/clock"
+	"rcd/internal/httpstream"
 	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -77,7 +78,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		ModifyResponse: s.inspect,
 		ErrorHandler:   s.fail,
 		ErrorLog:       log.New(io.Discard, "", 0),
-	}).ServeHTTP(w, r)
+	}).ServeHTTP(w, httpstream.KeepBody(r))
 }
 
 // inspect filters a response of the program, and reports an error of a controller.
