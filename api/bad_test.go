@@ -167,7 +167,8 @@ func TestSlowBodyTimesOut(t *testing.T) {
 		go io.WriteString(conn, "POST /v1/jobs HTTP/1.1\r\nHost: c1\r\nAuthorization: Bearer "+clientToken+"\r\nContent-Length: 100\r\n\r\n{")
 		began := time.Now()
 		got, _ := io.ReadAll(conn)
-		if !strings.Contains(string(got), " 400 ") || time.Since(began) != bodyDeadline {
+		const linger = 500 * time.Millisecond // net/http waits before it closes a connection with an unread body
+		if !strings.Contains(string(got), " 400 ") || time.Since(began) != bodyDeadline+linger {
 			t.Fatalf("after %v: %s", time.Since(began), got)
 		}
 	})

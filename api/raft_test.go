@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rcd/fsm/command"
@@ -184,6 +185,7 @@ func TestCallsBetweenControllers(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 		c.nodes["c3"].forward.cut()
+		synctest.Wait() // until the idle connection is known to be closed
 		if _, err := peers.Peer(ctx, "c3"); !errors.Is(err, ErrNotSent) {
 			t.Errorf("%v", err)
 		}
