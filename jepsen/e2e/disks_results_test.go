@@ -84,11 +84,11 @@ func TestASweepOnASmallDiskCostsNoResults(t *testing.T) {
 	})
 	c.wantResult(model+":model", "weights\n", "--as", "bob")
 	first := strings.Replace(array, "a-", "j-", 1)
-	c.wantResult(first+":out", "1\n")
 	if retained, _ := filepath.Glob(small.DataDir + "*/*/j-*/out"); len(retained) != 25 {
 		t.Errorf("%d of 25 results are left", len(retained))
 	}
 	c.wantRefusal("deleted all but the results", "cp", first+":data", t.TempDir())
+	c.wantResult(first+":out", "1\n") // last, because the host may delete what has been fetched
 
 	// A running job gets the room of the copies that are left, although it writes much more than is free.
 	const write = `for i in $(seq 12); do
