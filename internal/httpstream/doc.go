@@ -4,5 +4,5 @@
 // The client calls NewClient and Connect, the other side Serve and Join. The bodies of a request and of
 // its response are the two directions of a connection.
 //
-// KeepBody lets a reverse proxy carry such bodies, which stay open in both directions.
+// KeepBody lets a reverse proxy finish a response while the request body is still open.
 package httpstream

@@ -5,9 +5,10 @@ import (
 	"net/http"
 )
 
-// KeepBody returns a copy of a server's request for an httputil.ReverseProxy, which then cannot close
-// the body. Closing it waits for the client to send more, so a response that comes before the end of
-// an upload would not end. The server closes the body after the handler.
+// KeepBody returns a shallow copy of an incoming request whose body ignores Close, for use with
+// httputil.ReverseProxy. The proxy closes the body before it returns, and Close blocks until the
+// client sends more data, which would stall an early response to an idle upload. The server still
+// closes the original body after the handler returns.
 func KeepBody(r *http.Request) *http.Request {
 	kept := *r
 	kept.Body = io.NopCloser(r.Body)

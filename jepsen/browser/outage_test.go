@@ -154,8 +154,8 @@ func TestOpenPagesTellTheTruthThroughAnOutage(t *testing.T) {
 	log.waits("the end of a long log", "#output", "2999\n3000")
 	log.holds("the way to its beginning", `document.querySelector('.cut-log a[href="/jobs/j-1/output"]').checkVisibility()`)
 
-	// Nothing writes to the log now, but a busy machine can cause an election. So that no event
-	// helps them, these two pages lose their sockets.
+	// The log is quiet now, but a busy machine can still trigger an election. Disable the WebSockets of
+	// these two pages, so that only polling can update them.
 	for _, b := range []*tab{w.tabs["/"], w.tabs["/cluster"]} {
 		b.runf(`window.WebSocket = class { close() {} }`)
 		b.hide(true)
