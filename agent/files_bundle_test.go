@@ -173,3 +173,40 @@ func TestADirectoryStaysOnlyForAJobThatMayBeRetried(t *testing.T) {
 		}
 	}
 }
+
+// A stopping agent cancels its checks, which then fail or fall back to a default.
+func TestAJobThatIsStartingWhenItsAgentStopsIsLeftToTheNextAgent(t *testing.T) {
+	for _, c := range []struct{ name, setup, tempParent string }{
+		{name: "no check is running"},
+		{name: "the plan of --setup fails", setup: "true"},
+		{name: "the check of TMPDIR fails", tempParent: shortDir(t)},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			config := testConfig(dataDir(t), newControl(t))
+			config.Env = map[string]string{"TMPDIR": c.tempParent}
+			start := func(a *agent, setup string) {
+				o := serveBundle(a, `case $TMPDIR in '`+c.tempParent+`'/*) exit 3; esac`, nil).order(1, 1)
+				o.Start.Setup, o.Start.Attempt = setup, 1
+				a.Order(t.Context(), o)
+			}
+			first := newTestAgent(t, config)
+			first.deps.reached = func(p point) {
+				switch p {
+				case atFenceRaised:
+					first.stop()
+				case atSpecWritten:
+					t.Error("the agent has started a job after it was stopped")
+				}
+			}
+			start(first, c.setup)
+			<-first.ctx.Done()
+			first.close(first.stop)
+
+			next := newTestAgent(t, config)
+			start(next, "") // a build would need Python
+			if o := next.awaitOutcome(t, key{1, 1}); o.ExitCode == nil || *o.ExitCode != 3 {
+				t.Errorf("the job ended with %v (%s), want exit code 3", o.End, o.Reason)
+			}
+		})
+	}
+}

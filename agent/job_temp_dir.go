@@ -164,7 +164,7 @@ func (a *agent) createTempDir(j *job, spec *shim.Spec, start *wire.StartJob, as 
 		case err == nil:
 			spec.Warnings = append(spec.Warnings, tempWarnings(parent.Path, chosenErr, systemErr)...)
 			return d, nil
-		case errors.Is(err, proc.ErrNoResponse):
+		case errors.Is(err, proc.ErrNoResponse), ctx.Err() != nil: // a canceled check says nothing about the parent
 			return d, err
 		case errors.Is(err, tempdir.ErrNameTaken): // the job's script would write to the other user's directory
 			return d, refusedError{fmt.Errorf("%w; submit the job again", err), model.RefusalDirectory}
