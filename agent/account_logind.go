@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"rcd/agent/config"
-	"rcd/internal/systemd"
+	"rcd/agent/systemd"
 )
 
 // CheckRemoveIPC returns an error with the fix if logind deletes the shared memory of jobs when their

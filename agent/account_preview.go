@@ -7,7 +7,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/gpu"
-	"rcd/agent/internal/peruser"
+	"rcd/agent/peruser"
 	"rcd/agent/probe"
 	"rcd/agent/proc"
 )

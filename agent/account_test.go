@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"rcd/agent/config"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

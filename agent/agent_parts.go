@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"rcd/agent/container"
+	"rcd/agent/enginehealth"
 	"rcd/agent/gpu"
-	"rcd/agent/internal/enginehealth"
-	"rcd/agent/internal/streams"
-	"rcd/agent/internal/transfer"
 	"rcd/agent/shim"
+	"rcd/agent/streams"
+	"rcd/agent/transfer"
 	"rcd/model"
 	"rcd/wire"
 )

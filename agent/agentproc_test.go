@@ -22,7 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/config"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/relay"
 )

@@ -4,7 +4,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/wire"
 )
 

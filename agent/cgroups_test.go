@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"rcd/agent/proc"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 func TestAnAgentThatStartsRemovesTheCgroupOfAJobWhoseDirectoryIsGone(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/container"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/image"
 	"rcd/model"
 	"rcd/wire"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"rcd/agent/container"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/image"
 	"rcd/model"
 	"rcd/wire"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/wire"
 )
 

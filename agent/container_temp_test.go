@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/await"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/image"
 	"rcd/model"
 	"rcd/wire"

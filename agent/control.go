@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/localsock"
+	"rcd/internal/net/localsock"
 )
 
 // A running agent serves the commands of `rcd agent` on a socket in its data directory: one

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/localsock"
+	"rcd/internal/net/localsock"
 )
 
 var update = flag.Bool("update", false, "write the golden files instead of comparing")

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"rcd/agent/state"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

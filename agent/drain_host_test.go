@@ -12,7 +12,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/state"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 )
 

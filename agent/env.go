@@ -15,7 +15,7 @@ import (
 	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/agent/script"
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )

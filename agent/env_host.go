@@ -5,7 +5,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/shim"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"rcd/agent/config"
-	"rcd/internal/await"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

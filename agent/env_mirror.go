@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"rcd/agent/internal/samepath"
+	"rcd/agent/samepath"
 	"rcd/agent/shim"
-	"rcd/internal/hostenv"
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/workdir"
+	"rcd/agent/setupenv"
 	"rcd/agent/shim"
-	"rcd/internal/setupenv"
+	"rcd/agent/workdir"
 	"rcd/model"
 	"rcd/wire"
 )

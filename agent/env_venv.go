@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/script"
+	"rcd/internal/jobenv/script"
 	"rcd/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

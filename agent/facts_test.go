@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 )
 

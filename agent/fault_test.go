@@ -8,7 +8,7 @@ import (
 
 	"rcd/agent/shim"
 	"rcd/agent/state"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"rcd/agent/internal/transfer"
-	"rcd/agent/internal/workdir"
+	"rcd/agent/transfer"
+	"rcd/agent/workdir"
 	"rcd/client"
-	"rcd/internal/await"
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/disks"
-	"rcd/agent/internal/fileserver"
-	"rcd/agent/internal/inventory"
-	"rcd/agent/internal/peruser"
+	"rcd/agent/disks"
+	"rcd/agent/fileserver"
+	"rcd/agent/inventory"
+	"rcd/agent/peruser"
 	"rcd/agent/proc"
 	"rcd/agent/shim"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 	"rcd/model"
 	"rcd/wire"
 )

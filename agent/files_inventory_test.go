@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/peruser"
+	"rcd/agent/peruser"
 	"rcd/model"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"rcd/agent/internal/transfer"
-	"rcd/agent/internal/workdir"
+	"rcd/agent/transfer"
+	"rcd/agent/workdir"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/fileserver"
-	"rcd/agent/internal/mounttable"
-	"rcd/agent/internal/samepath"
+	"rcd/agent/fileserver"
+	"rcd/agent/mounttable"
 	"rcd/agent/proc"
-	"rcd/internal/volumedir"
+	"rcd/agent/samepath"
+	"rcd/internal/files/volumedir"
 	"rcd/model"
 	"rcd/wire"
 )

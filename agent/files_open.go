@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
+	"rcd/agent/samepath"
 	"rcd/agent/shim"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 // writtenOutside implements workdir.Config.WrittenOutside.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"rcd/internal/codec"
-	"rcd/internal/progress"
+	"rcd/internal/net/progress"
 	"rcd/wire"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"maps"
 
-	"rcd/agent/internal/workdir"
-	"rcd/internal/room"
+	"rcd/agent/workdir"
+	"rcd/internal/disk/room"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/workdir"
-	"rcd/internal/room"
+	"rcd/agent/workdir"
+	"rcd/internal/disk/room"
 	"rcd/model"
 	"rcd/wire"
 )

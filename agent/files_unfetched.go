@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"rcd/agent/internal/workdir"
+	"rcd/agent/workdir"
 	"rcd/wire"
 )
 

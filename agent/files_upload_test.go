@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rcd/agent/internal/transfer"
+	"rcd/agent/transfer"
 	"rcd/client"
-	"rcd/internal/await"
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/samepath"
-	"rcd/agent/internal/workdir"
+	"rcd/agent/samepath"
 	"rcd/agent/shim"
-	"rcd/internal/volumedir"
+	"rcd/agent/workdir"
+	"rcd/internal/files/volumedir"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/probe"
 	"rcd/fsm/command"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/agent/probe"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 )
 

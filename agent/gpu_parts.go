@@ -9,7 +9,7 @@ import (
 
 	"rcd/agent/gpu"
 	"rcd/agent/shim"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 )
 

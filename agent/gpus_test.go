@@ -15,7 +15,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/facts"
 	"rcd/agent/probe"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

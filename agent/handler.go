@@ -19,7 +19,7 @@ import (
 	"rcd/agent/state"
 	"rcd/model"
 	"rcd/relay"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

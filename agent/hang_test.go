@@ -9,8 +9,8 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/proc"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/hangfs"
 	"rcd/model"
 	"rcd/wire"

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/wire"
 )
 

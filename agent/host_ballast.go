@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"rcd/agent/proc"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/disks"
-	"rcd/agent/internal/fileserver"
-	"rcd/agent/internal/inventory"
-	"rcd/agent/internal/workdir"
+	"rcd/agent/disks"
+	"rcd/agent/fileserver"
+	"rcd/agent/inventory"
+	"rcd/agent/workdir"
 	"rcd/wire"
 )
 

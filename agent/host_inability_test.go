@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"rcd/agent/config"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // configOf writes a configuration with the given extra lines and loads it.

@@ -3,7 +3,7 @@ package agent
 import (
 	"slices"
 
-	"rcd/agent/internal/workdir"
+	"rcd/agent/workdir"
 	"rcd/model"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/agent/shim"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,7 +10,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/script"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"rcd/agent/orders"
 	"rcd/agent/shim"
 	"rcd/agent/state"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 	"rcd/wire"
 )

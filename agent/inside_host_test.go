@@ -12,7 +12,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/proc"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

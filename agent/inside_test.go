@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/agent/probe"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 	"rcd/model"
 )
 

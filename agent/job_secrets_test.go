@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"rcd/agent/proc"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"testing"
 
-	"rcd/agent/internal/workdir"
 	"rcd/agent/shim"
-	"rcd/internal/await"
+	"rcd/agent/workdir"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"

@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"rcd/agent/config"
-	"rcd/agent/internal/fileserver"
-	"rcd/agent/internal/samepath"
-	"rcd/agent/internal/tempdir"
+	"rcd/agent/fileserver"
 	"rcd/agent/proc"
+	"rcd/agent/samepath"
 	"rcd/agent/script"
 	"rcd/agent/shim"
-	"rcd/internal/hostenv"
+	"rcd/agent/tempdir"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 	"rcd/wire"
 )

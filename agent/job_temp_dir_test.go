@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/tempdir"
 	"rcd/agent/proc"
 	"rcd/agent/shim"
-	"rcd/internal/await"
-	"rcd/internal/hostenv"
+	"rcd/agent/tempdir"
+	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
 )
 
 // maxTokenAddresses limits the controllers in the token of a job. Clients accept 32.

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"rcd/agent/internal/transfer"
+	"rcd/agent/transfer"
 	"rcd/client"
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/wire"
 )
 

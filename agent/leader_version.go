@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"sync"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/internal/version"
-	"rcd/session"
+	"rcd/relay/session"
 )
 
 // fieldOfPrevious is a field of the API that version 0.10.0 added. That version sends agents the same

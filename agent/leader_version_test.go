@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"rcd/internal/mux"
-	"rcd/internal/pki"
-	"rcd/session"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
+	"rcd/relay/session"
 )
 
 func TestAnAgentConnectsOnlyToControllersFromThePreviousReleaseOn(t *testing.T) {

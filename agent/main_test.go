@@ -25,13 +25,13 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/shim"
 	"rcd/fsm/command"
-	"rcd/internal/await"
-	"rcd/internal/mux"
-	"rcd/internal/pki"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
+	"rcd/internal/testing/await"
 	"rcd/internal/testing/tiers"
 	"rcd/model"
 	"rcd/relay"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

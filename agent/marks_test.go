@@ -13,7 +13,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/shim"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 func TestVariablesOfAJobKeepNoDeviceInQuarantine(t *testing.T) {

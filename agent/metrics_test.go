@@ -10,7 +10,7 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/deploy/monitoring"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 func TestMetricsShowEachGPUWithItsJob(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"rcd/agent/orders"
 	"rcd/agent/proc"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

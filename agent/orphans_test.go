@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // An agent that is the first process of a container inherits the processes of dead shims.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -16,8 +16,8 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/facts"
 	"rcd/agent/proc"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 )
 

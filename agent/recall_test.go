@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 )
 

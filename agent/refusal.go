@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"time"
 
-	"rcd/internal/mux"
-	"rcd/internal/pki"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
 	"rcd/internal/version"
-	"rcd/session"
+	"rcd/relay/session"
 )
 
 // refusalLogInterval is the least time between two log messages about one controller that the agent

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/agent/state"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // Each mistake in the address of a controller has its own advice.

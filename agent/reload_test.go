@@ -12,7 +12,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/orders"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // The test ensures that no code stores a setting that a reload can change.

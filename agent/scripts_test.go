@@ -16,8 +16,8 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/script"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 )
 
 // executableFile writes a shell script and returns its path.

@@ -12,13 +12,13 @@ import (
 	"sync"
 	"time"
 
-	"rcd/agent/internal/serving"
 	"rcd/agent/proc"
 	"rcd/agent/record"
+	"rcd/agent/serving"
 	"rcd/agent/shim"
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

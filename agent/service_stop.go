@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"rcd/agent/internal/serving"
+	"rcd/agent/serving"
 )
 
 // requestsAtStop is how long open requests for services delay the planned stop of the agent. New ones wait for

@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"rcd/agent/internal/serving"
-	"rcd/agent/internal/workdir"
-	"rcd/internal/await"
+	"rcd/agent/serving"
+	"rcd/agent/workdir"
+	"rcd/internal/testing/await"
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

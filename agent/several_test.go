@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"rcd/agent/devlock"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

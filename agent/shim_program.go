@@ -7,7 +7,7 @@ import (
 
 	"rcd/agent/script"
 	"rcd/agent/shim"
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 )
 
 // shimProgramFile is the name of Deps.ShimProgram in the data directory.

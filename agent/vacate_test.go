@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"rcd/agent/state"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -15,8 +15,8 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/script"
 	"rcd/agent/state"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/rig"
 )

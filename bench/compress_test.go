@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"rcd/bench/internal/report"
-	"rcd/internal/base"
+	"rcd/internal/testing/base"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/e2e"
 )

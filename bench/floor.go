@@ -19,7 +19,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 )
 
 // floorEntry is the size of a log entry that submits a small job.

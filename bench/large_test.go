@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/base"
+	"rcd/internal/testing/base"
 	"rcd/jepsen/e2e"
 )
 

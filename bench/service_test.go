@@ -27,7 +27,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/internal/testing/tiers"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/e2e"

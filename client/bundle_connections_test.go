@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/model"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/wire"
 )
 

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"os"
 
-	"rcd/internal/httpstream"
-	"rcd/internal/jobtoken"
-	"rcd/internal/login"
-	"rcd/internal/pki"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/login"
+	"rcd/internal/net/httpstream"
+	"rcd/internal/net/pki"
 )
 
 // Pin is the SHA-256 of the public key of a cluster's certificate authority. Its string form is the

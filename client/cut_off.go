@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/dial"
-	"rcd/internal/progress"
+	"rcd/internal/net/dial"
+	"rcd/internal/net/progress"
 	"rcd/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/wire"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"

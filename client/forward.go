@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/httpstream"
-	"rcd/internal/oldtext"
+	"rcd/internal/net/httpstream"
+	"rcd/internal/text/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )

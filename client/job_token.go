@@ -3,8 +3,8 @@ package client
 import (
 	"os"
 
-	"rcd/internal/jobtoken"
-	"rcd/internal/login"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/login"
 )
 
 // ErrNotInJob means that RC_JOB_TOKEN is not set: the program runs outside of a job.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"rcd/internal/dial"
+	"rcd/internal/net/dial"
 )
 
 // A client on a controller's machine must keep working when that machine's address changes. It

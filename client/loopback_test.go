@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/dial"
-	"rcd/internal/pki"
+	"rcd/internal/net/dial"
+	"rcd/internal/net/pki"
 )
 
 // localController starts a server on loopback with the certificate of a cluster. It returns its port, and

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/internal/dial"
+	"rcd/internal/net/dial"
 	"rcd/wire"
 )
 

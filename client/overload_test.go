@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/overload"
-	"rcd/internal/progress"
+	"rcd/internal/net/overload"
+	"rcd/internal/net/progress"
 	"rcd/wire"
 )
 

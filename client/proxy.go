@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/httpstream"
+	"rcd/internal/net/httpstream"
 	"rcd/internal/version"
 	"rcd/wire"
 )

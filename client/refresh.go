@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rcd/internal/signin"
+	"rcd/internal/auth/signin"
 	"rcd/wire"
 )
 

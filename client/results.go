@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"time"
 
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rcd/internal/overload"
-	"rcd/internal/progress"
+	"rcd/internal/net/overload"
+	"rcd/internal/net/progress"
 )
 
 // After these delays without a response, a request is also sent to the next controller ("hedging").

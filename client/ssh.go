@@ -9,7 +9,7 @@ import (
 	"io"
 	"net/http"
 
-	"rcd/internal/httpstream"
+	"rcd/internal/net/httpstream"
 	"rcd/model"
 	"rcd/wire"
 )

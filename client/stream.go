@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"

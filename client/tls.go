@@ -5,8 +5,8 @@ import (
 	"crypto/tls"
 	"net"
 
-	"rcd/internal/progress"
-	"rcd/internal/socket"
+	"rcd/internal/net/progress"
+	"rcd/internal/net/socket"
 )
 
 // dialTLS opens a TLS connection for HTTP/1.1, which the upgrades of streams require.

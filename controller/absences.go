@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 )
 
 // absences records why the agents of known hosts were refused a connection, so that rc status can

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"rcd/internal/adminkey"
+	"rcd/internal/auth/adminkey"
 	"rcd/internal/clock"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 const (

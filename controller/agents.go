@@ -9,7 +9,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/raftnode"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

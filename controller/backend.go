@@ -10,7 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api"
+	"rcd/controller/api/audit"
+	"rcd/controller/api/eventlog"
+	"rcd/controller/api/peer"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/raftnode"
@@ -19,8 +22,8 @@ import (
 )
 
 var (
-	_ api.Backend  = backend{}
-	_ api.Internal = (*Controller)(nil)
+	_ api.Backend   = backend{}
+	_ peer.Internal = (*Controller)(nil)
 )
 
 // Propose implements api.Backend.
@@ -49,10 +52,10 @@ func (c *Controller) Halted() string {
 }
 
 // Events implements api.Backend.
-func (c *Controller) Events() *api.EventLog { return c.events }
+func (c *Controller) Events() *eventlog.Log { return c.events }
 
 // Decisions implements api.Backend.
-func (c *Controller) Decisions() *api.Decisions { return &c.decisions }
+func (c *Controller) Decisions() *audit.Decisions { return &c.decisions }
 
 // Attached implements api.Backend.
 func (c *Controller) Attached(host string) bool { return c.hub.Attached(host) }

@@ -15,11 +15,11 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/fsm"
 	"rcd/internal/clock"
-	"rcd/internal/durable"
-	"rcd/internal/pki"
+	"rcd/internal/disk/durable"
+	"rcd/internal/net/pki"
 	"rcd/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 	"rcd/internal/metrics"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"rcd/api"
+	"rcd/controller/api"
+	"rcd/controller/bundling"
 	"rcd/controller/copies"
-	"rcd/controller/internal/bundling"
 	"rcd/internal/metrics"
 )
 

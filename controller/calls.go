@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"rcd/api"
-	"rcd/internal/mux"
-	"rcd/internal/progress"
-	"rcd/session"
+	"rcd/controller/api"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/progress"
+	"rcd/relay/session"
 )
 
 // callDialTimeout limits each step of a follower's connection attempt to the leader. It is short

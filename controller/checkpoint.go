@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api/peer"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/wire"
@@ -62,7 +62,7 @@ func (c *Controller) collect(ctx context.Context, p *fsm.Comparison, index uint6
 	defer cancel()
 	type response struct {
 		node   string
-		digest api.DigestAt
+		digest peer.DigestAt
 		err    error
 	}
 	missing := p.Missing(voters)
@@ -85,8 +85,8 @@ func (c *Controller) collect(ctx context.Context, p *fsm.Comparison, index uint6
 }
 
 // DigestAt implements api.Internal.
-func (c *Controller) DigestAt(index uint64) api.DigestAt {
-	response := api.DigestAt{Applied: c.machine.Index()} // read before the digest, so that a later checkpoint is requested again
+func (c *Controller) DigestAt(index uint64) peer.DigestAt {
+	response := peer.DigestAt{Applied: c.machine.Index()} // read before the digest, so that a later checkpoint is requested again
 	if digest, ok := c.machine.DigestAt(index); ok {
 		response.Digest = digest.String()
 	}

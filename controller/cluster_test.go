@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/rig"
 	"rcd/model"
 )

@@ -15,13 +15,13 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"rcd/api"
+	"rcd/controller/api/auth"
 	"rcd/controller/copies"
-	"rcd/controller/internal/webhook"
+	"rcd/controller/webhook"
 	"rcd/fsm"
 	"rcd/internal/clock"
-	"rcd/internal/pki"
-	"rcd/internal/textfmt"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfmt"
 	"rcd/raftnode"
 )
 
@@ -132,10 +132,10 @@ func (c Config) Check() error {
 	return err
 }
 
-func (c Config) check() (api.Tokens, error) {
-	var tokens api.Tokens
-	invalid := func(err error, flags ...string) (api.Tokens, error) {
-		return api.Tokens{}, &FlagError{Flags: flags, Err: err}
+func (c Config) check() (auth.Tokens, error) {
+	var tokens auth.Tokens
+	invalid := func(err error, flags ...string) (auth.Tokens, error) {
+		return auth.Tokens{}, &FlagError{Flags: flags, Err: err}
 	}
 	if c.NodeID == "" || c.DataDir == "" {
 		return tokens, errNoID
@@ -157,7 +157,7 @@ func (c Config) check() (api.Tokens, error) {
 	}
 	if c.Tokens != "" {
 		var err error
-		if tokens, err = api.ParseTokens(c.Tokens); err != nil {
+		if tokens, err = auth.ParseTokens(c.Tokens); err != nil {
 			return invalid(err, "tokens")
 		}
 		if tokens.Short() && !c.local() {

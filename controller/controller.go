@@ -15,20 +15,24 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"rcd/api"
-	"rcd/controller/internal/bundling"
-	"rcd/controller/internal/copying"
-	"rcd/controller/internal/idtoken"
-	"rcd/controller/internal/webhook"
+	"rcd/controller/api"
+	"rcd/controller/api/audit"
+	"rcd/controller/api/auth"
+	"rcd/controller/api/eventlog"
+	"rcd/controller/api/peer"
+	"rcd/controller/bundling"
+	"rcd/controller/copying"
+	"rcd/controller/idtoken"
+	"rcd/controller/webhook"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/clock"
-	"rcd/internal/dial"
 	"rcd/internal/ident"
-	"rcd/internal/mux"
-	"rcd/internal/pki"
+	"rcd/internal/net/dial"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
 	"rcd/raftnode"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 
@@ -51,11 +55,11 @@ type Controller struct {
 	clock      clock.Clock
 	clocks     *clocks
 	notify     *notifier
-	events     *api.EventLog
-	decisions  api.Decisions
+	events     *eventlog.Log
+	decisions  audit.Decisions
 	journal    *api.Journal
 	endJournal func() // set with node
-	peerClient *api.PeerClient
+	peerClient *peer.Client
 	forwarding *forwarding
 	gateway    *api.Gateway
 	alarms     alarms
@@ -90,7 +94,7 @@ type Controller struct {
 	nextSecret          string              // guarded by rotating, like nextLinks; of a replacement that has failed
 	nextLinks           [][]byte            // see api.SetCA
 	removing            *semaphore.Weighted // 1, held by RemoveMember
-	access              *api.Access
+	access              *auth.Access
 	life                lifetime
 	leading             leading
 
@@ -190,7 +194,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		}
 	}()
 	limits := connectionLimits()
-	c.access = api.NewAccess(tokens, c.machine.View, log)
+	c.access = auth.NewAccess(tokens, c.machine.View, log)
 	c.spawn(func() { c.access.Run(c.life.ctx) })
 	c.ports, err = openPorts(config, deps, mux.Config{
 		Keyring: keyring, Agent: c.checkAgent, AgentRefused: c.agentRefused,
@@ -208,7 +212,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		dialer.DialContext = new(dial.Dialer).DialContext
 	}
 	c.forwarding = newForwarding(dialer, limits)
-	c.peerClient = api.NewPeerClient(func(ctx context.Context, nodeID string) (net.Conn, error) {
+	c.peerClient = peer.NewClient(func(ctx context.Context, nodeID string) (net.Conn, error) {
 		return dialer.Dial(ctx, c.node.Address(nodeID), mux.Forward)
 	})
 	var table raftnode.StateMachine = replica{c}

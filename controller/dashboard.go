@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/api"
 	"rcd/client"
-	"rcd/web"
+	"rcd/controller/api"
+	"rcd/controller/web"
 	"rcd/wire"
 )
 

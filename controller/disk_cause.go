@@ -3,7 +3,7 @@ package controller
 import (
 	"fmt"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/api"
 	"rcd/client"
 	"rcd/controller"
+	"rcd/controller/api"
 	"rcd/jepsen/rig"
 	"rcd/model"
 	"rcd/raftnode"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/fsm"
 	"rcd/jepsen/rig"
 	"rcd/model"

@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/raftnode"
 )
 
-// An agent that cannot connect to the leader is served through a follower (internal/mux/through.go).
+// An agent that cannot connect to the leader is served through a follower (internal/net/mux/through.go).
 
 const (
 	// maxForwarded limits the connections of agents that a controller forwards. A host uses two, and

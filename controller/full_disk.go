@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	"rcd/internal/localsock"
+	"rcd/internal/net/localsock"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -3,7 +3,7 @@ package controller
 import (
 	"cmp"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // identityForAgents returns the cluster as agents know it: its generation is that of the lease table,

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

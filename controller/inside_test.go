@@ -7,7 +7,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 )
 
 // leaseTable is a lease table with the host box and its devices gpu0 and gpu1.

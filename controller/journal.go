@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"rcd/api"
-	"rcd/internal/bundle/store"
-	"rcd/internal/room"
+	"rcd/controller/api"
+	"rcd/internal/disk/room"
+	"rcd/internal/files/bundle/store"
 )
 
 // journalGrace is how long shutdown keeps the Raft log open so that the journal (the readable

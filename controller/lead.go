@@ -14,7 +14,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/clock"
 	"rcd/raftnode"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

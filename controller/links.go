@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/raftnode"
 	"rcd/wire"
 )

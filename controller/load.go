@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/raftnode"
 	"rcd/wire"
 )

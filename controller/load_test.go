@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"rcd/fsm"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/metrics"

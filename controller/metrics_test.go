@@ -11,7 +11,7 @@ import (
 	"rcd/controller"
 	"rcd/controller/copies"
 	"rcd/deploy/monitoring"
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/jepsen/rig"
 	"rcd/model"
 	"rcd/wire"

@@ -3,7 +3,7 @@ package controller
 import (
 	"testing"
 
-	"rcd/controller/internal/copying"
+	"rcd/controller/copying"
 	"rcd/model"
 	"rcd/relay"
 )

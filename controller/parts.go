@@ -5,7 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api"
+	"rcd/controller/api/peer"
 	"rcd/fsm"
 	"rcd/model"
 	"rcd/relay"
@@ -73,7 +74,7 @@ func (p parts) OpenAttempt(ctx context.Context, row *model.Job, host string, att
 	return p.c.openOnHost(ctx, host, row.Submitter, offset, wire.StreamOpen{Job: row.ID(), Attempt: attempt})
 }
 
-func (p parts) OpenCopy(ctx context.Context, node string, want api.CopyRequest) (relay.Conn, error) {
+func (p parts) OpenCopy(ctx context.Context, node string, want peer.CopyRequest) (relay.Conn, error) {
 	return p.c.peerClient.Copy(ctx, node, want)
 }
 

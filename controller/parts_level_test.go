@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/api"
 	"rcd/client"
 	"rcd/controller"
+	"rcd/controller/api"
 	"rcd/fsm/command"
 	"rcd/jepsen/rig"
 	"rcd/model"

@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"time"
 
-	"rcd/api"
+	"rcd/controller/api/peer"
 	"rcd/fsm/command"
 	"rcd/raftnode"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 
 // Contacts implements api.Internal. Contact with any controller counts.
-func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.ContactAnswer, error) {
+func (c *Controller) Contacts(_ context.Context, report peer.ContactReport) (peer.ContactAnswer, error) {
 	if !c.Leader().Self {
-		return api.ContactAnswer{}, fmt.Errorf("process contact report of %s: %w", report.Node, raftnode.ErrNotLeader)
+		return peer.ContactAnswer{}, fmt.Errorf("process contact report of %s: %w", report.Node, raftnode.ErrNotLeader)
 	}
 	now := time.Now()
 	for _, a := range report.Agents {
@@ -30,11 +30,11 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 		}
 	}
 	view := c.machine.View()
-	response := api.ContactAnswer{Clocks: []api.PeerClock{{Node: c.config.NodeID}}, NowMS: c.now(view).UnixMilli(), NonVoters: *c.nonVoters.Load()}
+	response := peer.ContactAnswer{Clocks: []peer.PeerClock{{Node: c.config.NodeID}}, NowMS: c.now(view).UnixMilli(), NonVoters: *c.nonVoters.Load()}
 	if report.WantContacts {
 		ages, old := c.contactAges(view)
 		if old != 0 {
-			return api.ContactAnswer{}, fmt.Errorf("process contact report of %s: %w", report.Node, raftnode.ErrNotLeader)
+			return peer.ContactAnswer{}, fmt.Errorf("process contact report of %s: %w", report.Node, raftnode.ErrNotLeader)
 		}
 		response.ContactMS, response.Through, response.HostClocksMS = inMS(ages), c.hostsThrough(), inMS(c.hostClocks())
 		response.Services, response.Refusals = c.serviceActivity(view), c.hostRefusals()
@@ -45,7 +45,7 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 	response.Loads = c.hub.GPULoads(report.LoadsOf)
 	response.Storage = c.storageOf(report.StorageOf)
 	for node, r := range c.clocks.known() {
-		response.Clocks = append(response.Clocks, api.PeerClock{
+		response.Clocks = append(response.Clocks, peer.PeerClock{
 			Node: node, OffsetMS: r.offset.Milliseconds(), AgoMS: time.Since(r.at).Milliseconds(),
 		})
 	}
@@ -78,10 +78,10 @@ func (c *Controller) reportContacts(ctx context.Context) {
 }
 
 // emptyReport returns a report that describes only this controller.
-func (c *Controller) emptyReport() api.ContactReport {
+func (c *Controller) emptyReport() peer.ContactReport {
 	self := c.self()
-	return api.ContactReport{
-		Node: c.config.NodeID, WallMS: c.clock.Now().UnixMilli(), Agents: []api.Contact{},
+	return peer.ContactReport{
+		Node: c.config.NodeID, WallMS: c.clock.Now().UnixMilli(), Agents: []peer.Contact{},
 		Incarnation: self.Incarnation, Supports: self.Supports, Build: self.Build,
 	}
 }
@@ -131,7 +131,7 @@ func (c *Controller) reportTo(ctx context.Context, leader string, contacts []ses
 	report.WantCopies = c.copier.Store() != nil
 	for _, h := range contacts {
 		if ago := now.Sub(h.LastContact); ago < 2*contactEvery || h.Attached {
-			report.Agents = append(report.Agents, api.Contact{Host: h.Host, Instance: h.Instance, AgoMS: ago.Milliseconds()})
+			report.Agents = append(report.Agents, peer.Contact{Host: h.Host, Instance: h.Instance, AgoMS: ago.Milliseconds()})
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, contactEvery)

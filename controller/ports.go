@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"rcd/api"
-	"rcd/internal/adminkey"
-	"rcd/internal/localsock"
-	"rcd/internal/mux"
+	"rcd/controller/api"
+	"rcd/internal/auth/adminkey"
+	"rcd/internal/net/localsock"
+	"rcd/internal/net/mux"
 	"rcd/model"
 )
 

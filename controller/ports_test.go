@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"rcd/controller"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/jepsen/rig"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/fsm/command"
-	"rcd/internal/mux"
-	"rcd/internal/pki"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
 	"rcd/jepsen/rig"
 	"rcd/model"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/raftnode"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/mux"
-	"rcd/internal/textfmt"
+	"rcd/internal/net/mux"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"rcd/controller"
 	"rcd/controller/copies"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/rig"
 	"rcd/model"
 	"rcd/wire"

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"rcd/web"
+	"rcd/controller/web"
 	"rcd/wire"
 )
 

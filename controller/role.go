@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync"
 
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/raftnode"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

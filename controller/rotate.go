@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"rcd/api"
 	"rcd/client"
-	"rcd/internal/pki"
+	"rcd/controller/api/peer"
+	"rcd/internal/net/pki"
 	"rcd/wire"
 )
 
@@ -49,14 +49,14 @@ func (c *Controller) rotateToNext(ctx context.Context, record func(pin string) e
 	}
 	// If this fails, some controllers accept one more CA, which does no harm. They must not forget the
 	// others: after an earlier failure, a controller that is away may still use one of them.
-	if err := c.setCAs(ctx, api.SetCA{Step: api.AcceptCA, Secret: secret}); err != nil {
+	if err := c.setCAs(ctx, peer.SetCA{Step: peer.AcceptCA, Secret: secret}); err != nil {
 		return wire.CA{}, fmt.Errorf("%w; the cluster keeps its CA; start the controller, or remove it with rc raft remove", err)
 	}
 	if err := record(next.Pin().String()); err != nil {
 		return wire.CA{}, err
 	}
-	for _, step := range []api.CAStep{api.UseCA, api.OnlyCA} {
-		if err := c.setCAs(ctx, api.SetCA{Step: step, Secret: secret, Links: c.nextLinks}); err != nil {
+	for _, step := range []peer.CAStep{peer.UseCA, peer.OnlyCA} {
+		if err := c.setCAs(ctx, peer.SetCA{Step: step, Secret: secret, Links: c.nextLinks}); err != nil {
 			return wire.CA{}, fmt.Errorf("%w; the CA is replaced in part, and all controllers can still connect; run %s again when they respond", err, retry)
 		}
 	}
@@ -81,7 +81,7 @@ const caStepWithin = 9 * time.Second
 
 // setCAs executes a step on all controllers at once, so that a silent one takes no time from the others.
 // A controller that does not respond is an error, because it could not connect any more.
-func (c *Controller) setCAs(ctx context.Context, step api.SetCA) error {
+func (c *Controller) setCAs(ctx context.Context, step peer.SetCA) error {
 	ctx, cancel := context.WithTimeout(ctx, caStepWithin)
 	defer cancel()
 	members := c.node.Members()
@@ -94,12 +94,12 @@ func (c *Controller) setCAs(ctx context.Context, step api.SetCA) error {
 	return errors.Join(errs...)
 }
 
-func (c *Controller) setCAOf(ctx context.Context, node string, step api.SetCA) error {
+func (c *Controller) setCAOf(ctx context.Context, node string, step peer.SetCA) error {
 	if node == c.config.NodeID {
 		return c.SetCA(ctx, step)
 	}
 	err := c.peerClient.SetCA(ctx, node, step)
-	if errors.Is(err, api.ErrNotSent) || errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, peer.ErrNotSent) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("controller %s does not respond: %s", node, client.Why(err))
 	}
 	return err
@@ -107,7 +107,7 @@ func (c *Controller) setCAOf(ctx context.Context, node string, step api.SetCA) e
 
 // SetCA executes a step of RotateCA on this controller. It implements api.Internal, and can be
 // repeated.
-func (c *Controller) SetCA(_ context.Context, step api.SetCA) error {
+func (c *Controller) SetCA(_ context.Context, step peer.SetCA) error {
 	c.settingCA.Lock()
 	defer c.settingCA.Unlock()
 	next, err := loadCredentials(c.config)
@@ -115,7 +115,7 @@ func (c *Controller) SetCA(_ context.Context, step api.SetCA) error {
 		return err
 	}
 	switch step.Step {
-	case api.AcceptCA:
+	case peer.AcceptCA:
 		authority, err := pki.NewAuthority(step.Secret)
 		if err != nil {
 			return err
@@ -125,7 +125,7 @@ func (c *Controller) SetCA(_ context.Context, step api.SetCA) error {
 			return err
 		}
 		c.keyring.Accept(authority)
-	case api.UseCA:
+	case peer.UseCA:
 		authority, err := pki.NewAuthority(step.Secret)
 		if err != nil {
 			return err
@@ -149,7 +149,7 @@ func (c *Controller) SetCA(_ context.Context, step api.SetCA) error {
 		}
 		defer c.checkBackups()
 		return next.Store(c.config.DataDir)
-	case api.OnlyCA:
+	case peer.OnlyCA:
 		if next.Secret != step.Secret {
 			return errors.New("it does not use the new CA yet")
 		}

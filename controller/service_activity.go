@@ -1,9 +1,9 @@
 package controller
 
 import (
-	"rcd/api"
+	"rcd/controller/api"
 	"rcd/fsm"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -2,7 +2,7 @@ package controller
 
 import (
 	"rcd/internal/metrics"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"rcd/controller"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/rig"
 )

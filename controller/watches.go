@@ -1,8 +1,8 @@
 package controller
 
 import (
-	"rcd/internal/mux"
-	"rcd/session"
+	"rcd/internal/net/mux"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

@@ -82,7 +82,7 @@ func TestTheLimitsOfInputAreOnThePage(t *testing.T) {
 		}
 	}
 	code := constants{}
-	for _, dir := range []string{"model", "model/selector", "fsm", "api", "agent/facts", "internal/yamlconf"} {
+	for _, dir := range []string{"model", "model/selector", "fsm", "controller/api", "agent/facts", "internal/text/yamlconf"} {
 		all, err := code.of(dir)
 		if err != nil {
 			t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Pages returns the pages at the top of the project, the README.md of bench, deploy and examples, and the pages of
-// docs and contributing by their path below root, the directory of the project.
+// Pages returns the pages at the top of the project, the README.md of bench, deploy and examples, the checklist
+// in model, and the pages of docs by their path below root, the directory of the project.
 func Pages(root string) (map[string]string, error) {
 	pages := map[string]string{}
 	add := func(path string) error {
@@ -18,23 +18,18 @@ func Pages(root string) (map[string]string, error) {
 		pages[filepath.ToSlash(path)] = string(text)
 		return err
 	}
-	for _, path := range []string{"README.md", "DESIGN.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md", "deploy/README.md", "examples/README.md"} {
+	for _, path := range []string{"README.md", "DESIGN.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md", "deploy/README.md", "examples/README.md", "model/ADD-AN-OPTION.md"} {
 		if err := add(path); err != nil {
 			return nil, err
 		}
 	}
-	for _, dir := range []string{"docs", "contributing"} {
-		err := fs.WalkDir(os.DirFS(root), dir, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".md") {
-				return err
-			}
-			return add(path)
-		})
-		if err != nil {
-			return nil, err
+	err := fs.WalkDir(os.DirFS(root), "docs", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".md") {
+			return err
 		}
-	}
-	return pages, nil
+		return add(path)
+	})
+	return pages, err
 }
 
 var (

@@ -98,7 +98,7 @@ func TestIndexesListEveryPage(t *testing.T) {
 
 // Files that name a page must be updated when it moves.
 func TestPagesNamedInOtherFilesExist(t *testing.T) {
-	named := regexp.MustCompile(`\b(?:docs|contributing)/[a-z/-]+\.(?:md|json)`)
+	named := regexp.MustCompile(`\bdocs/[a-z/-]+\.(?:md|json)`)
 	err := filepath.WalkDir("..", func(path string, entry os.DirEntry, err error) error {
 		if err != nil {
 			return err

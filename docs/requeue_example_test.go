@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 func TestTheExampleThatRequeuesItselfPausesAndGivesUp(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // ConfinedCommand is the rcd subcommand that serves a download-only copy of a job's files. Its

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // ErrDeleted means that the host has deleted the job's directory. Errors that match it also match

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 func TestACopyReportsWhatTheHostHasDeleted(t *testing.T) {

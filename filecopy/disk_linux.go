@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // syncFileSystem flushes the file system that contains f.

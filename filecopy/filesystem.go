@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // fileSystem is the storage that a sender reads from: the local disks or an fs.FS.

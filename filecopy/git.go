@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"rcd/internal/gitdir"
+	"rcd/internal/files/gitdir"
 )
 
 // Merging two repositories damages the local one even if no file is replaced: a new "shallow" file

@@ -14,7 +14,7 @@ import (
 
 	"rcd/internal/clock"
 	"rcd/internal/codec"
-	"rcd/internal/compress"
+	"rcd/internal/net/compress"
 )
 
 // Errors of Push and Pull.

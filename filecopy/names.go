@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"rcd/internal/filename"
+	"rcd/internal/files/filename"
 )
 
 // names detects file names that the destination rejects or treats as duplicates. The rules depend

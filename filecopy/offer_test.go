@@ -15,7 +15,7 @@ import (
 	"testing/fstest"
 	"time"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // receivedFS marks the files whose contents begin with "old" as received.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 // This file builds an Offer from parts of a volume, so that one connection can both list and

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 func TestAVolumeIsScannedOnlyForItsUserAndNeverThroughALink(t *testing.T) {

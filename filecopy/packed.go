@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"rcd/internal/compress"
+	"rcd/internal/net/compress"
 )
 
 // acceptsPacked is the kindAlive payload with which a receiver advertises support for compressed

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"rcd/internal/compress"
+	"rcd/internal/net/compress"
 )
 
 // noise returns the first bytes of a fixed sequence that does not compress.

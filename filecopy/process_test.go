@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/internal/testing/tiers"
 )
 

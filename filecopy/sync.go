@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 )
 
 // walkWorktree adds the project files that the Sync option selects to the list. It calls working

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // Differences between Unix and Windows, see also system_windows.go.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 // checkMounted refuses an upload or a volume operation below a mount point whose file system is not

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 func TestCopiesDoNotUseTheDiskBeneathAnUnmountedShare(t *testing.T) {

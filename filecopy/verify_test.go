@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 func TestVerifyFindsAChangeWithTheSameSizeAndTime(t *testing.T) {

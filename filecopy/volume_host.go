@@ -10,7 +10,7 @@ import (
 	"path"
 	"path/filepath"
 
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 // hostVolume is the directory of a volume on this host.

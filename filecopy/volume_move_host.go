@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/durable"
-	"rcd/internal/volumedir"
+	"rcd/internal/disk/durable"
+	"rcd/internal/files/volumedir"
 )
 
 // This file implements the host's side of volume_move.go. Nothing here deletes a volume's files.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/text/textfmt"
 )
 
 // This file implements the host's side of seeding, which creates a volume with its initial files.

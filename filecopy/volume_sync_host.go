@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"rcd/internal/clock"
-	"rcd/internal/manifest"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/manifest"
+	"rcd/internal/files/volumedir"
 )
 
 // This file implements the host's side of a sync, as additional steps of the receiver. It can be

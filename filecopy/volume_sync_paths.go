@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/manifest"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/manifest"
+	"rcd/internal/files/volumedir"
 )
 
 // This file plans the sync of selected paths in an output volume. Jobs write all files in such a

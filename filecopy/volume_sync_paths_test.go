@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 // syncPaths is like syncedVolume.call, but syncs only the given paths of an output volume.

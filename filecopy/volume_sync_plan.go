@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"rcd/internal/manifest"
+	"rcd/internal/files/manifest"
 )
 
 // This file decides what a sync changes. It compares three versions of each path: the client's, the

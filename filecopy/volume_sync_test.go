@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 // syncedVolume pairs the host directory of testVolume with the local directory from which it was

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/base"
+	"rcd/internal/testing/base"
 )
 
 // frozenFolder has a file for each released commit, which scripts/freeze-logs has written with the

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/base"
 	"rcd/internal/codec"
+	"rcd/internal/testing/base"
 )
 
 // TestTheLogOfTheBaseBuildGivesItsDigests: while a cluster is upgraded, controllers with the base build, or a

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
 )

@@ -8,7 +8,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/sorted"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
 )

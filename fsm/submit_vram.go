@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"rcd/fsm/command"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/model/selector"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
 )

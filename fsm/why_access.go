@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
 )

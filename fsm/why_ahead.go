@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 // FormatDuration prints a duration as people write it, to the precision of d: 300ms, 1m30s, 10m,

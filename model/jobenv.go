@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 // GraceSignalEnv is the environment variable that requests a signal before the time limit of a job.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
 )
 
 // checkJobTokenEnv rejects a submission that sets the variable in which a job receives its own API

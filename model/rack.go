@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 // RackLabel is the device label that names the host's rack. Compare its values with RackKey.

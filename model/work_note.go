@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // Unsaved is the reason why the controllers do not have a copy of a job's result files.

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/jepsen/bubble"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 func TestADiskCountsAsSlowOnlyWhileConsecutiveWritesAreSlow(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 // TestTheDisksOfALeaderAndItsFollowersWriteAtTheSameTime: an entry reaches the followers during the write of the

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/internal/testing/seed"
 	"rcd/jepsen/bubble"
 )

@@ -16,8 +16,8 @@ import (
 
 	"rcd/internal/clock"
 	"rcd/internal/ident"
-	"rcd/internal/mux"
-	"rcd/internal/pki"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
 )
 
 // formInterval is the interval at which a node without a cluster contacts the others.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
+	poll "rcd/internal/testing/await"
 )
 
 func (r *rig) wipe(id string) {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"rcd/internal/durable"
-	"rcd/internal/mux"
+	"rcd/internal/disk/durable"
+	"rcd/internal/net/mux"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
+	poll "rcd/internal/testing/await"
 )
 
 func TestAPermanentHaltTransfersLeadership(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 	"rcd/internal/ident"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // ErrIdentity is wrapped by errors about the identity file.

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/internal/clock"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // instance is a running raft with its goroutines.

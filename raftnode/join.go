@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/internal/clock"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
+	poll "rcd/internal/testing/await"
 )
 
 // growing runs a test with c1, which forms a cluster of one. The other hosts join it through c1.

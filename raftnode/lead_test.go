@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 // reins controls which duties fail, and records which ran.

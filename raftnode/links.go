@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 const (

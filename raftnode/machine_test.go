@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 // Raft decides at random which entries it drops at its shutdown, so this needs many rounds.

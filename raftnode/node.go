@@ -14,7 +14,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/clock"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // drainTimeout is how long Close waits for entries in flight. A leader that cannot commit loses its

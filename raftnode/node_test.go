@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 func TestOneNodeIsAWholeCluster(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"net/url"
 	"time"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 const (

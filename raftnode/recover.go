@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // Recovery is the data directory of a stopped controller whose cluster has lost its majority. No

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
+	poll "rcd/internal/testing/await"
 )
 
 func TestOnlyTheBestSurvivorWithoutAMajorityIsRecovered(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/jepsen/bubble"
 )
 

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
-	"rcd/internal/pki"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
+	poll "rcd/internal/testing/await"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/bubble"
 )

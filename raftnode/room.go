@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 const (

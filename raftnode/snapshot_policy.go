@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/internal/clock"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 // slowState is a state machine whose entries and snapshots take time.

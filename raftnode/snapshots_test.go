@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 func TestALeaderReplacesDeletedSnapshots(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
+	poll "rcd/internal/testing/await"
 	"rcd/jepsen/bubble"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // writeChunk is the number of bytes that are written with one timeout.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 )
 
 func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/internal/version"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
+	poll "rcd/internal/testing/await"
 	"rcd/internal/version"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	poll "rcd/internal/await"
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
+	poll "rcd/internal/testing/await"
 )
 
 // faultyDisk is a disk that a test can break.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/progress"
+	"rcd/internal/net/progress"
 	"rcd/wire"
 )
 

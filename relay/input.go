@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/backlog"
+	"rcd/internal/net/backlog"
 	"rcd/wire"
 )
 

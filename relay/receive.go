@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rcd/internal/compress"
+	"rcd/internal/net/compress"
 	"rcd/wire"
 )
 

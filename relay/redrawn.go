@@ -3,7 +3,7 @@ package relay
 import (
 	"context"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

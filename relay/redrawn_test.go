@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

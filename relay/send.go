@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"rcd/internal/compress"
+	"rcd/internal/net/compress"
 	"rcd/wire"
 )
 

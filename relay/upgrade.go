@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/progress"
+	"rcd/internal/net/progress"
 )
 
 // UpgradeProtocol is the name of the stream protocol in Upgrade headers of HTTP/1.1.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // Host is a machine that runs jobs, an element of the response to GET /v1/hosts.

@@ -3,7 +3,7 @@ package wire
 import "rcd/model"
 
 // ServiceCall is the first message of a stream that carries one HTTP request for a service: from a follower
-// to the leader, or from the leader to a host. session/DESIGN.md describes the rest of the stream.
+// to the leader, or from the leader to a host. relay/session/DESIGN.md describes the rest of the stream.
 type ServiceCall struct {
 	Service string        `cbor:"1,keyasint"`
 	Caller  ServiceCaller `cbor:"2,keyasint"`

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // maxHosts is how many hosts a line of a status names.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // Headline returns the most important of the problems that affect the health of the cluster, and

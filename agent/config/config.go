@@ -10,9 +10,9 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/agent/script"
-	"rcd/internal/pki"
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 )
 
 // ErrInvalid is wrapped by every error about the content of a configuration. Its text includes the

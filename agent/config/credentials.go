@@ -9,9 +9,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"rcd/internal/durable"
-	"rcd/internal/pki"
-	"rcd/internal/textfile"
+	"rcd/internal/disk/durable"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfile"
 )
 
 // Credentials connect a host to its cluster. They are stored in its data directory.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/yamlconf"
 	"rcd/model"
 )
 

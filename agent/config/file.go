@@ -17,8 +17,8 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/script"
 	"rcd/agent/state"
-	"rcd/internal/typed"
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/typed"
+	"rcd/internal/text/yamlconf"
 )
 
 // autoDevices is the entry in the device list for every GPU of the host.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/yamlconf"
 	"rcd/model"
 )
 

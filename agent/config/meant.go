@@ -11,7 +11,7 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/agent/spool"
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/yamlconf"
 )
 
 // interpret replaces the values whose meaning is clear by their usual form, and adds a notice to d for

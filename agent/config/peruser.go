@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/peruser"
+	"rcd/agent/peruser"
 	"rcd/agent/proc"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/mounttable"
+	"rcd/agent/mounttable"
 	"rcd/model"
 )
 

@@ -3,7 +3,7 @@ package container
 import (
 	"bytes"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 
 	"errors"
 	"os"

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/mounttable"
+	"rcd/agent/mounttable"
 )
 
 // Mount is a directory of the host that the container has at the path Target.

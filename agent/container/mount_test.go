@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/mounttable"
+	"rcd/agent/mounttable"
 )
 
 func TestAProjectIsMountedInAHomeThatRootCannotSearch(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // An engine has no code for whether the host or the image is why a container did not start. A trial finds out.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/probe"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 	"rcd/model"
 )
 

@@ -21,7 +21,7 @@ import (
 	"rcd/agent/probe"
 	"rcd/agent/record"
 	"rcd/agent/script"
-	"rcd/internal/textfile"
+	"rcd/internal/text/textfile"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"rcd/agent/record"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 // probeBench is a directory of probes whose runs are functions.

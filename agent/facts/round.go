@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 	"rcd/model/selector"
 )
 

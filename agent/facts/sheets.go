@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/textfile"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/textfmt"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/agent/proc"
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 // This file decides whose the processes and the memory on a GPU are.

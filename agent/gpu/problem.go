@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/agent/probe"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

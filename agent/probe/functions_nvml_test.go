@@ -16,7 +16,7 @@ import (
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/standin"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock"
 	"github.com/NVIDIA/go-nvml/pkg/nvml/mock/server"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 var _ Health = (*NVML)(nil)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 	"rcd/model"
 )
 

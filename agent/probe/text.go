@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // MaxText limits the key and the value of a label in bytes, like the lease table.

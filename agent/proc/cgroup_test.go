@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // newCgroup returns a cgroup for a job and removes it at the end of the test, or skips the test.

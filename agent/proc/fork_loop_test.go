@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // forkLoop is a shell script that restarts itself in a new process and ends, repeatedly. Each

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 func TestSignalGroupReachesOnlyTheGroup(t *testing.T) {

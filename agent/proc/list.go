@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/mask"
 	"rcd/internal/clock"
-	"rcd/internal/jobtoken"
-	"rcd/internal/mask"
 )
 
 // commandLimit limits the stored part of a command line, in bytes: enough for a user to recognize

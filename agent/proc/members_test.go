@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 func TestMembersNeedNoEnvironment(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // A shell runs its next command if the current one is killed before the shell.

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/internal/testing/tiers"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // daemon starts a process with the given PID that leads a session, starts another process in it,

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/slowexit"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // threadTries is enough for the scheduler to choose the main thread, if it can.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/codec"
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 )
 
 // ErrCorrupt means that a file is there and cannot be read as a record.

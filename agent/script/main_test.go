@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/internal/testing/tiers"
 )
 

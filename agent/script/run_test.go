@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 )
 
 func TestAScriptThatTakesTooLongEndsWithAllItsProcesses(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"rcd/agent/container"
-	"rcd/agent/internal/peruser"
-	poll "rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/agent/peruser"
+	poll "rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/image"
 	"rcd/model"
 )

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"rcd/agent/devlock"
-	"rcd/internal/witness"
+	"rcd/agent/witness"
 	"rcd/model"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"rcd/agent/devlock"
 	"rcd/agent/proc"
-	poll "rcd/internal/await"
-	"rcd/internal/witness"
+	"rcd/agent/witness"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/backlog"
+	"rcd/internal/net/backlog"
 	"rcd/model"
 )
 

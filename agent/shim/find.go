@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/probe"
-	"rcd/internal/hostenv"
-	"rcd/internal/script"
+	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/script"
 	"rcd/model"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
-	"rcd/internal/nospace"
-	"rcd/internal/room"
+	"rcd/internal/disk/nospace"
+	"rcd/internal/disk/room"
 	"rcd/model"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/internal/testing/frameworks"
 	"rcd/model"
 )

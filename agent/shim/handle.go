@@ -16,7 +16,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 	"rcd/model"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/hangfs"
 	"rcd/model"
 )

@@ -16,7 +16,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"rcd/internal/backlog"
+	"rcd/internal/net/backlog"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/internal/testing/seed"
 	"rcd/model"
 	"strings"

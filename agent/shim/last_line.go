@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/internal/lastline"
+	"rcd/internal/jobenv/lastline"
 	"rcd/model"
 )
 

@@ -2,7 +2,7 @@ package shim
 
 import (
 	"fmt"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 	"testing"
 	"testing/synctest"

@@ -16,11 +16,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
+	"rcd/agent/samepath"
+	"rcd/agent/setupenv"
 	"rcd/agent/spool"
 	"rcd/internal/codec"
-	"rcd/internal/setupenv"
 	"rcd/model"
 )
 

@@ -23,7 +23,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/internal/testing/tiers"
 	"rcd/model"
 	"rcd/wire"

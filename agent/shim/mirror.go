@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/container"
-	"rcd/agent/internal/samepath"
 	"rcd/agent/probe"
-	"rcd/internal/hostenv"
-	"rcd/internal/setupenv"
+	"rcd/agent/samepath"
+	"rcd/agent/setupenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 )
 

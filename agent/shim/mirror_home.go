@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/container"
-	"rcd/agent/internal/samepath"
+	"rcd/agent/samepath"
 )
 
 // wantsHome reports whether the job has --mirror-home, and neither its project nor a volume provides that path.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"rcd/agent/container"
-	"rcd/agent/internal/samepath"
+	"rcd/agent/samepath"
 	"rcd/model"
 )
 

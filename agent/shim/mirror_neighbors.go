@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
+	"rcd/agent/samepath"
 	"rcd/agent/spool"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

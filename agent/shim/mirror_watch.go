@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
+	"rcd/agent/samepath"
 	"rcd/agent/spool"
 	"rcd/model"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 )
 

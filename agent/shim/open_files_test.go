@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 func TestAJobCanOpenManyFilesWhateverItsAgentInherited(t *testing.T) {

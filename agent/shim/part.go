@@ -9,7 +9,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 // This file handles jobs that run on a part of a GPU.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"rcd/agent/container"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 )
 

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/spool"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 )
 

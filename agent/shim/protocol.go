@@ -14,7 +14,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/internal/codec"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

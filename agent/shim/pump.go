@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/spool"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/mask"
 	"rcd/internal/defect"
-	"rcd/internal/jobtoken"
-	"rcd/internal/mask"
 )
 
 // pumpChunk is the maximum size of one read: the default size of a pipe.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 func TestAProgramNamedRCIsTheOneBesideRCDUnlessPATHHasOne(t *testing.T) {

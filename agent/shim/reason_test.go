@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"rcd/agent/container"
-	"rcd/internal/exe"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 )
 

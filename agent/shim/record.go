@@ -12,7 +12,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/record"
 	"rcd/internal/codec"
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 )
 
 // ErrCorrupt matches each CorruptError.

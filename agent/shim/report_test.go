@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 )
 

@@ -9,7 +9,7 @@ import (
 	"rcd/agent/container"
 	"rcd/agent/proc"
 	"rcd/agent/spool"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

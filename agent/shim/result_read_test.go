@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 )
 

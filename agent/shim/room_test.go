@@ -10,7 +10,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"rcd/agent/proc"
-	"rcd/internal/mask"
+	"rcd/internal/auth/mask"
 	"rcd/model"
 )
 

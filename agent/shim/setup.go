@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"rcd/agent/container"
-	"rcd/internal/setupenv"
+	"rcd/agent/setupenv"
 )
 
 // Setup makes the main process of a job prepare the environment of --setup, before it becomes the

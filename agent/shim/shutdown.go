@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/systemd"
+	"rcd/agent/systemd"
 	"rcd/model"
 )
 

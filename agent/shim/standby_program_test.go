@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	poll "rcd/internal/await"
-	"rcd/internal/exe"
+	poll "rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 )
 

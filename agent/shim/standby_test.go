@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	poll "rcd/internal/await"
-	"rcd/internal/exe"
+	poll "rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 )
 

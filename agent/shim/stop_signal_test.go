@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 )
 

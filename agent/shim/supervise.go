@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
+	"rcd/agent/samepath"
 	"rcd/agent/spool"
+	"rcd/internal/auth/mask"
 	"rcd/internal/defect"
-	"rcd/internal/mask"
 	"rcd/model"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 // The agent creates the private directories with a job's TMPDIR and caches, and names them only in

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"rcd/agent/container"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 func TestTheCacheOfAnImageWinsOnlyOverThatOfTheAgent(t *testing.T) {

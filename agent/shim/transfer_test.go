@@ -14,7 +14,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
-	poll "rcd/internal/await"
+	poll "rcd/internal/testing/await"
 	"rcd/model"
 )
 

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/container"
-	"rcd/agent/internal/peruser"
+	"rcd/agent/peruser"
 	"rcd/model"
 )
 

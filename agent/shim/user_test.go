@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/exe"
-	"rcd/internal/lastline"
+	"rcd/internal/jobenv/lastline"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/hangfs"
 	"rcd/model"
 )

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/agent/internal/samepath"
+	"rcd/agent/samepath"
 	"rcd/agent/spool"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -5,8 +5,8 @@ import (
 	"os"
 
 	"rcd/agent/container"
-	"rcd/agent/internal/samepath"
-	"rcd/internal/hostenv"
+	"rcd/agent/samepath"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 )
 

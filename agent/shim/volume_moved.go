@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"rcd/agent/internal/samepath"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
+	"rcd/agent/samepath"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/text/textfmt"
 )
 
 // movedError returns advice if a volume is missing because rc volume move has retired it, and otherwise nil.

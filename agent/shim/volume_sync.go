@@ -12,8 +12,8 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/spool"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

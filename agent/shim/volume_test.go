@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/agent/internal/samepath"
-	"rcd/internal/volumedir"
+	"rcd/agent/samepath"
+	"rcd/internal/files/volumedir"
 	"rcd/model"
 )
 

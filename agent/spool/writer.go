@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // Limits of a spool, in bytes on disk, including record headers.

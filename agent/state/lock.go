@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 )
 
 // ErrLocked means that another agent serves the data directory or the host.

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"rcd/agent/record"
-	"rcd/internal/durable"
+	"rcd/internal/disk/durable"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/httpstream"
-	"rcd/internal/localsock"
+	"rcd/internal/net/httpstream"
+	"rcd/internal/net/localsock"
 )
 
 // leaseEnv has the same value in all processes of a hold or job, including the jobs inside.

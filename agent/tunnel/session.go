@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 )
 

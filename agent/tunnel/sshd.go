@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/localsock"
-	"rcd/internal/sshkey"
+	"rcd/internal/auth/sshkey"
+	"rcd/internal/net/localsock"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/httpstream"
+	"rcd/internal/net/httpstream"
 )
 
 // client returns a client of Serve for the ports of these processes.

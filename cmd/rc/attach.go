@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

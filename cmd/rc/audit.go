@@ -5,7 +5,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/textfile"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/textfile"
 	"rcd/wire"
 )
 

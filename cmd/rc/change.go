@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/joboption"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/wire"
 )
 

@@ -16,15 +16,15 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/slurm"
-	"rcd/internal/login"
-	"rcd/internal/textfmt"
+	"rcd/internal/auth/login"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

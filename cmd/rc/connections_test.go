@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/codec"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,12 +10,12 @@ import (
 	"text/tabwriter"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/login"
-	"rcd/internal/yamlconf"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/auth/login"
+	"rcd/internal/text/yamlconf"
 )
 
 type contextCmd struct {

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 func TestContextUseKeepsTheLinkAndTheModeOfTheFile(t *testing.T) {

@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/debug"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/durable"
-	"rcd/internal/textfmt"
+	"rcd/internal/disk/durable"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

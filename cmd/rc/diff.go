@@ -4,10 +4,10 @@ import (
 	"os"
 	"slices"
 
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/diff"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/table"
 )
 
 type diffCmd struct {

@@ -5,10 +5,10 @@ import (
 	"io"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // eventsCmd prints each event when it arrives, one per line.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/cli/term"
 )
 
 type execCmd struct {

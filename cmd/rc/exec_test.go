@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 // inHold starts rc exec in a hold.

@@ -15,7 +15,7 @@ import (
 
 	"rcd/agent/shim"
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/model"
 	"rcd/wire"
 )

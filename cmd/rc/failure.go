@@ -10,12 +10,12 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/table"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // fail prints err, unless it is nil or was printed before, and the final object. It returns the exit code.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/relay"
 	"rcd/wire"
 )

@@ -12,14 +12,14 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/array"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/fetch"
-	"rcd/internal/overload"
+	"rcd/internal/net/overload"
 	"rcd/wire"
 )
 

@@ -4,10 +4,10 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
 )
 
 type filesCmd struct {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/joboption"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/typedflag"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/joboption"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/text/typedflag"
 	"rcd/model"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/forward"
 	"rcd/model"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/forward"
 	"rcd/cmd/rc/internal/ui"
 )

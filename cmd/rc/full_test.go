@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 // full returns a file on a full disk.

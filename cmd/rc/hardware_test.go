@@ -11,12 +11,12 @@ import (
 	"unicode/utf8"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/mcp"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/table"
 	"rcd/model"
 	"rcd/wire"
 )

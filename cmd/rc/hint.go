@@ -9,11 +9,11 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/diagnosis"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/project"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

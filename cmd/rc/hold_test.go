@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/exe"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/e2e"
 )
 

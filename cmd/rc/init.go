@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/project"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 )
 
 type initCmd struct {

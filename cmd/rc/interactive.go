@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/model"
 )
 

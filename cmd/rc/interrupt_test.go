@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/await"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/e2e"
 	"rcd/wire"
 )

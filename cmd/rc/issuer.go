@@ -7,9 +7,9 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/pki"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/wire"
 )
 

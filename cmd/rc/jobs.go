@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/table"
-	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/cmd/rc/internal/cli/term"
 )
 
 // watching is the flag --watch.

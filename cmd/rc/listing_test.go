@@ -13,10 +13,10 @@ import (
 	"unicode/utf8"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/table"
 	"rcd/wire"
 )
 

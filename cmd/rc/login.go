@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/dial"
-	"rcd/internal/login"
-	"rcd/internal/pki"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/auth/login"
+	"rcd/internal/net/dial"
+	"rcd/internal/net/pki"
 )
 
 // moveTimeout limits the check of a new address, which may be mistyped. It allows for an election.

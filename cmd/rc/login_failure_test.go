@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/pki"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/net/pki"
 	"rcd/jepsen/addr"
 )
 

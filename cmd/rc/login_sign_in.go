@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/login"
-	"rcd/internal/pki"
-	"rcd/internal/signin"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/auth/login"
+	"rcd/internal/auth/signin"
+	"rcd/internal/net/pki"
 	"rcd/model"
 	"rcd/wire"
 )

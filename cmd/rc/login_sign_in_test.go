@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/internal/login"
+	"rcd/internal/auth/login"
 )
 
 func TestASignInKeepsEachEarlierLogin(t *testing.T) {

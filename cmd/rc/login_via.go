@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/login"
-	"rcd/internal/pki"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/auth/login"
+	"rcd/internal/net/pki"
 )
 
 // viaTimeout allows for a TLS handshake through a distant jump host.

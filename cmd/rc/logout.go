@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/login"
-	"rcd/internal/pki"
-	"rcd/internal/signin"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/term"
+	"rcd/internal/auth/login"
+	"rcd/internal/auth/signin"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

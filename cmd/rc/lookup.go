@@ -1,8 +1,8 @@
 package main
 
 import (
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 )
 
 // didYouMean returns the end of a message about an unknown word: the nearest known one, if it is near.

@@ -17,14 +17,14 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/help"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm"
-	"rcd/cmd/rc/internal/table"
-	"rcd/cmd/rc/internal/term"
 )
 
 // cli is the command line.

@@ -3,9 +3,9 @@ package main
 import (
 	"os"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/mcp"
-	"rcd/cmd/rc/internal/term"
 )
 
 type mcpCmd struct {

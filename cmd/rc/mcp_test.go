@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
 	"rcd/cmd/rc/internal/mcp"
-	"rcd/internal/login"
+	"rcd/internal/auth/login"
 )
 
 // agentTools returns the tools of rc mcp with a fake controller.

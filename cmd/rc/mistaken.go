@@ -12,10 +12,10 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // forService contains the commands for words that people try after rc service.

@@ -12,10 +12,10 @@ import (
 	"github.com/alecthomas/kong"
 	"pgregory.net/rapid"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/cmd/rc/internal/cli/term"
+	"rcd/internal/text/textfmt"
 )
 
 // drives reports whether a character must be escaped on a terminal.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mcp"
 	"rcd/model"
 	"rcd/wire"

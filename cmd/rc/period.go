@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/typed"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/typed"
 	"rcd/wire"
 )
 

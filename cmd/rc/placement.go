@@ -8,10 +8,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/joboption"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // placementFlags select one or more devices of one host; by default, any GPU.

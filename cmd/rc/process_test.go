@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/await"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/testing/await"
 )
 
 // process is an rc process with its own controller.

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
-	"rcd/internal/edits"
-	"rcd/internal/textfmt"
+	"rcd/internal/files/edits"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

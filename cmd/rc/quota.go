@@ -6,8 +6,8 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

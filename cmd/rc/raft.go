@@ -10,9 +10,9 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/table"
 	"rcd/wire"
 )
 

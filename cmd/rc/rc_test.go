@@ -19,7 +19,7 @@ import (
 
 	"rcd/agent/shim"
 	"rcd/filecopy"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/internal/testing/testbuild"
 	"rcd/internal/testing/tiers"
 )

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/textfmt"
 )
 
 // comparisonRest matches the file name that a shell takes from an unquoted vram>=40G or cuda>12.1.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"rcd/internal/overload"
+	"rcd/internal/net/overload"
 )
 
 // Each further connection costs a TLS handshake, and each request a round trip.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/wire"
 )

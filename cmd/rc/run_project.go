@@ -6,9 +6,9 @@ import (
 	"os"
 	"slices"
 
+	"rcd/cmd/rc/internal/cli/term"
+	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/term"
-	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/model"
 )
 

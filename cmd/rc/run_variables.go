@@ -6,11 +6,11 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/cmd/rc/internal/envfile"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/envfile"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 func isAssignment(word string) bool {

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/login"
+	"rcd/internal/auth/login"
 	"rcd/wire"
 )
 

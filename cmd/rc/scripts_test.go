@@ -18,8 +18,8 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/table"
 )
 
 // sixFormats are the formats of every list; text is the same as table.

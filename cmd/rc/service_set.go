@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/joboption"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/joboption"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 type serviceSetCmd struct {

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/project"
 	"rcd/model"
 	"rcd/wire"

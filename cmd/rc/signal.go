@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // repeatedSignalGrace is long enough to cancel a job. timeout(1) sends its signal to the command and

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/slurm"
 )
 

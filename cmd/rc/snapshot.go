@@ -10,12 +10,12 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/fsm"
-	"rcd/internal/durable"
-	"rcd/internal/textfmt"
+	"rcd/internal/disk/durable"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

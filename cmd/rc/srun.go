@@ -4,9 +4,9 @@ import (
 	"context"
 	"os"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/slurm"
-	"rcd/cmd/rc/internal/term"
 )
 
 // followSrun runs the job of an srun outside of a job. As in Slurm, the job ends with srun.

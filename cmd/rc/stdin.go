@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/cli/term"
 )
 
 // readStdin returns in.read, and sets r.stdinRead when it has read data.

@@ -12,7 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/wire"
 )
 

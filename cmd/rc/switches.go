@@ -7,9 +7,9 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/textfmt"
 )
 
 // A switch takes a value only after an equals sign. The word after it begins the command, which then includes the

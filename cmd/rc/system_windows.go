@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/cli/term"
 )
 
 // replaceProcess runs a program and exits with its exit code. Windows cannot replace a process.

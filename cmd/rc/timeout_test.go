@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/login"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/auth/login"
 )
 
 // --timeout also applies if no controller responds.

@@ -11,12 +11,12 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/pki"
-	"rcd/internal/textfmt"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

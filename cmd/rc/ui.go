@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/ui"
-	"rcd/web"
+	"rcd/controller/web"
 	"rcd/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 func TestUiServesABrowserAndOtherPrograms(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"rcd/cmd/rc/internal/foreign"
+	"rcd/cmd/rc/internal/cli/foreign"
 )
 
 // parseError returns the message for a command line that the parser has rejected.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"rcd/cmd/rc/internal/foreign"
+	"rcd/cmd/rc/internal/cli/foreign"
 )
 
 func TestAdviceNamesOnlyCommandsAndFlagsThatExist(t *testing.T) {

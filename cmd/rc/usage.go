@@ -6,8 +6,8 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/typed"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/text/typed"
 )
 
 const formatCSV = "csv"

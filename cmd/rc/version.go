@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	builds "rcd/internal/version"
 	"rcd/wire"
 )

@@ -6,14 +6,14 @@ import (
 	"os"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/table"
-	"rcd/cmd/rc/internal/term"
 	"rcd/cmd/rc/internal/volume"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -4,9 +4,9 @@ import (
 	"io"
 	"slices"
 
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/volume"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // listAll implements rc volume list --all.

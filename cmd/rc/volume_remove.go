@@ -1,7 +1,7 @@
 package main
 
 import (
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/volume"
 )
 

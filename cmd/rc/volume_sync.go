@@ -3,7 +3,7 @@ package main
 import (
 	"slices"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/volume"
 )
 

@@ -18,8 +18,8 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/gpu"
 	"rcd/agent/probe"
-	"rcd/internal/sdnotify"
-	"rcd/internal/systemd"
+	"rcd/agent/systemd"
+	"rcd/cmd/rcd/internal/sdnotify"
 	"rcd/model"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"rcd/agent"
 	"rcd/agent/config"
-	"rcd/internal/sdnotify"
-	"rcd/internal/systemd"
+	"rcd/agent/systemd"
+	"rcd/cmd/rcd/internal/sdnotify"
 )
 
 // releaseTime is how long the agent may need to stop after its jobs: TimeoutStopSec of its unit.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // testTimeout is longer than any machine needs.

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"rcd/agent/config"
-	"rcd/internal/witness"
+	"rcd/agent/witness"
 )
 
 type agentWitnessCmd struct {

@@ -15,9 +15,9 @@ import (
 	"rcd/agent/config"
 	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
-	"rcd/internal/pki"
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 )
 
 type configCmd struct {

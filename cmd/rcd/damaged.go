@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"rcd/controller"
-	"rcd/internal/localsock"
-	"rcd/internal/textfmt"
+	"rcd/internal/net/localsock"
+	"rcd/internal/text/textfmt"
 	"rcd/raftnode"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/cmd/rcd/internal/firstformat"
-	"rcd/internal/localsock"
+	"rcd/internal/net/localsock"
 )
 
 // refuseFirstFormat ends a command before it opens a data directory that needs scripts/migrate. rcd join,

@@ -13,8 +13,8 @@ import (
 	"rcd/client"
 	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
-	"rcd/internal/localsock"
-	"rcd/internal/pki"
+	"rcd/internal/net/localsock"
+	"rcd/internal/net/pki"
 	"rcd/model"
 	"rcd/raftnode"
 )

@@ -13,10 +13,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/api"
+	"rcd/controller/api"
+	"rcd/controller/api/audit"
+	"rcd/controller/api/eventlog"
 	"rcd/controller/offline"
 	"rcd/fsm/command"
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
 )
@@ -62,8 +64,8 @@ func (c *logDumpCmd) Run(s *session) error {
 	if wire.KindNeedsEffects(c.Kind) {
 		return fmt.Errorf("the kind %q is an effect, and the log contains only commands; use: rcd log replay", c.Kind)
 	}
-	return c.list(s, c.logFilter, func(d *inspect.Directory, print func(inspect.Entry, *api.EventLog, *api.Decisions) error) error {
-		events, decisions := api.NewEventLog(), new(api.Decisions)
+	return c.list(s, c.logFilter, func(d *inspect.Directory, print func(inspect.Entry, *eventlog.Log, *audit.Decisions) error) error {
+		events, decisions := api.NewEventLog(), new(audit.Decisions)
 		return offline.Entries(d, func(entry inspect.Entry) error { return print(entry, events, decisions) })
 	})
 }
@@ -85,7 +87,7 @@ Examples:
 }
 
 func (c *logReplayCmd) Run(s *session) error {
-	return c.list(s, c.logFilter, func(d *inspect.Directory, print func(inspect.Entry, *api.EventLog, *api.Decisions) error) error {
+	return c.list(s, c.logFilter, func(d *inspect.Directory, print func(inspect.Entry, *eventlog.Log, *audit.Decisions) error) error {
 		r, err := offline.NewReplica(d)
 		if err != nil {
 			return err
@@ -98,7 +100,7 @@ func (c *logReplayCmd) Run(s *session) error {
 }
 
 // list prints the selected entries that read passes to its callback.
-func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory, func(inspect.Entry, *api.EventLog, *api.Decisions) error) error) error {
+func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory, func(inspect.Entry, *eventlog.Log, *audit.Decisions) error) error) error {
 	filter := api.LogFilter{Device: flags.Device, Host: flags.Host}
 	sinceIndex, sinceText := indexOrTime(flags.Since, 0)
 	untilIndex, untilText := indexOrTime(flags.Until, math.MaxUint64)
@@ -113,7 +115,7 @@ func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory,
 	}
 	defer d.Close()
 	cols := columns(s.stdout)
-	return read(d, func(entry inspect.Entry, events *api.EventLog, decisions *api.Decisions) error {
+	return read(d, func(entry inspect.Entry, events *eventlog.Log, decisions *audit.Decisions) error {
 		late := !until.IsZero() && !entry.Appended.Before(until)
 		if entry.Index < sinceIndex || entry.Index >= untilIndex || late {
 			return s.ctx.Err()

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"rcd/fsm/command"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/rig"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 )
 
 // logFormat is a value of --log-format.

@@ -18,9 +18,9 @@ import (
 	"rcd/agent/shim"
 	"rcd/agent/tunnel"
 	"rcd/cmd/rcd/internal/cuda"
+	"rcd/cmd/rcd/internal/sdnotify"
 	"rcd/filecopy"
-	"rcd/internal/sdnotify"
-	"rcd/internal/typedflag"
+	"rcd/internal/text/typedflag"
 	builds "rcd/internal/version"
 )
 

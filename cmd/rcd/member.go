@@ -15,8 +15,8 @@ import (
 	"rcd/cmd/rcd/internal/setup"
 	"rcd/controller"
 	"rcd/internal/clock"
-	"rcd/internal/durable"
-	"rcd/internal/localsock"
+	"rcd/internal/disk/durable"
+	"rcd/internal/net/localsock"
 )
 
 // memberRecord records that a data directory has been in a cluster with other controllers. It is stored

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"rcd/controller"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/raftnode"
 )
 

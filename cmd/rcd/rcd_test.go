@@ -13,7 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/internal/testing/tiers"
 )
 

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/controller"
-	"rcd/internal/localsock"
+	"rcd/internal/net/localsock"
 	"rcd/raftnode"
 )
 

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"strings"
 
+	"rcd/cmd/rcd/internal/sdnotify"
 	"rcd/controller"
-	"rcd/internal/sdnotify"
 )
 
 // reloads reloads the configuration of a controller at each SIGHUP, until ctx ends.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/await"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/addr"
 )
 

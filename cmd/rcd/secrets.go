@@ -4,7 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 )
 
 type secretsCmd struct{}

@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/cmd/rcd/internal/sdnotify"
 	"rcd/controller"
 	"rcd/controller/copies"
-	"rcd/internal/localsock"
-	"rcd/internal/sdnotify"
-	"rcd/internal/textfile"
+	"rcd/internal/net/localsock"
+	"rcd/internal/text/textfile"
 	"rcd/model"
 	"rcd/raftnode"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/controller"
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 )
 
 // controllerFile is the configuration file of a controller, unless --config names another one.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"rcd/agent/spool"
-	"rcd/internal/room"
-	"rcd/internal/typed"
+	"rcd/internal/disk/room"
+	"rcd/internal/text/typed"
 )
 
 const (

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"math"
 
-	"rcd/api"
+	"rcd/controller/api"
+	"rcd/controller/api/audit"
+	"rcd/controller/api/eventlog"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/raftnode/inspect"
@@ -14,8 +16,8 @@ import (
 // Replica is a lease table that is computed from a log, with the events and decisions of its entries.
 type Replica struct {
 	Machine   *fsm.Machine
-	Events    *api.EventLog
-	Decisions *api.Decisions
+	Events    *eventlog.Log
+	Decisions *audit.Decisions
 }
 
 // ErrGap means that entries of a log are missing.
@@ -27,7 +29,7 @@ const batch = 64
 // NewReplica returns the lease table before the first entry of the log: that of the oldest snapshot
 // that the log continues, or that of a new cluster. The error wraps ErrGap if there is no such snapshot.
 func NewReplica(d *inspect.Directory) (*Replica, error) {
-	r := &Replica{Machine: fsm.New(fsm.Options{}), Events: api.NewEventLog(), Decisions: new(api.Decisions)}
+	r := &Replica{Machine: fsm.New(fsm.Options{}), Events: api.NewEventLog(), Decisions: new(audit.Decisions)}
 	first, err := d.FirstIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", d.LogFile, err)

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/yamlconf"
 )
 
 //go:embed alerts.yaml grafana.json

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/base"
 	"rcd/internal/codec"
+	"rcd/internal/testing/base"
 )
 
 // field is a field of a command, with the numbers of its encoding and the indexes in the Go types.

@@ -48,14 +48,14 @@ func TestOnlyPackageSubmitSubmitsJobs(t *testing.T) {
 	}
 }
 
-// Only internal/exe writes programs for tests: one that has just been written may be impossible to run.
+// Only internal/testing/exe writes programs for tests: one that has just been written may be impossible to run.
 func TestProgramsOfTestsCanBeRun(t *testing.T) {
 	seen := 0
 	eachCall(t, ".", func(path, pkg, name string, call *ast.CallExpr) string {
 		if pkg != "os" || name != "WriteFile" {
 			return ""
 		}
-		alone := []string{"cmd/rc/internal/slurm/runner/private_linux.go", "internal/setupenv/python.go"} // no goroutine forks while they write
+		alone := []string{"cmd/rc/internal/slurm/runner/private_linux.go", "agent/setupenv/python.go"} // no goroutine forks while they write
 		if seen++; slices.Contains(alone, filepath.ToSlash(path)) {
 			return ""
 		}

@@ -21,22 +21,22 @@ func TestTheDesignPageListsEachCommandAndInternalPackage(t *testing.T) {
 func TestIndexesThatDisagreeWithTheCodeAreFound(t *testing.T) {
 	const page = "### rc commands\n\n| `run`, `ps` | `client`, for `.rc.yaml` |\n\n" +
 		"### rcd commands\n\n| `agent run` | `internal/ages` |\n\n" +
-		"## Internal packages\n\n| `ages` | Uses `other` |\n| `mux` | |\n\n## Next\n\n| `other` | |\n"
+		"## Internal packages\n\n| `ages` | Uses `other` |\n| `net/mux` | |\n\n## Next\n\n| `other` | |\n"
 	for _, c := range []struct{ name, old, new, want string }{
 		{"all agree", "", "", ""},
-		{"an unlisted directory", "| `mux` | |\n", "", "internal/mux is not listed"},
-		{"a listed directory is gone", "| `mux` |", "| `mux`, `gone` |", "internal/gone does not exist"},
+		{"an unlisted directory", "| `net/mux` | |\n", "", "internal/net/mux is not listed"},
+		{"a listed directory is gone", "| `ages` |", "| `ages`, `gone` |", "internal/gone does not exist"},
 		{"a command's package is gone", "`client`", "`gone`", "gone does not exist"},
 		{"an unlisted command", ", `ps`", "", "rc ps is not listed"},
 		{"a command of the other program", "`agent run`", "`run`", "rcd agent is not listed"},
 	} {
 		got := indexProblems(t, fstest.MapFS{
-			"DESIGN.md":            {Data: []byte(strings.Replace(page, c.old, c.new, 1))},
-			"cmd/rc/main.go":       {Data: []byte("\tRun runCmd `cmd:\"\"`\n\tPs  psCmd  `cmd:\"\"`\n")},
-			"cmd/rcd/main.go":      {Data: []byte("\tAgent agentCmd `cmd:\"\"`\n")},
-			"client/doc.go":        {},
-			"internal/ages/doc.go": {},
-			"internal/mux/doc.go":  {},
+			"DESIGN.md":               {Data: []byte(strings.Replace(page, c.old, c.new, 1))},
+			"cmd/rc/main.go":          {Data: []byte("\tRun runCmd `cmd:\"\"`\n\tPs  psCmd  `cmd:\"\"`\n")},
+			"cmd/rcd/main.go":         {Data: []byte("\tAgent agentCmd `cmd:\"\"`\n")},
+			"client/doc.go":           {},
+			"internal/ages/doc.go":    {},
+			"internal/net/mux/doc.go": {},
 		})
 		switch {
 		case c.want == "" && len(got) > 0:
@@ -92,14 +92,20 @@ func indexProblems(t *testing.T, root fs.FS) (problems []string) {
 	for _, name := range listed {
 		checkExists(path.Join("internal", name), internalHeading)
 	}
-	entries, err := fs.ReadDir(root, "internal")
+	err := fs.WalkDir(root, "internal", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case slices.Contains(listed, strings.TrimPrefix(name, "internal/")):
+			return fs.SkipDir // a row covers the package's subpackages
+		case !entry.IsDir():
+			report("%s is not listed; add it under %q", path.Dir(name), internalHeading)
+			return fs.SkipDir
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
-	}
-	for _, entry := range entries {
-		if entry.IsDir() && !slices.Contains(listed, entry.Name()) {
-			report("internal/%s is not listed; add it under %q", entry.Name(), internalHeading)
-		}
 	}
 
 	for _, program := range []string{"rc", "rcd"} {

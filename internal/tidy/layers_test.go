@@ -22,7 +22,8 @@ func TestTheDesignPageHasTheLayerOfEachTopLevelPackage(t *testing.T) {
 		got[row[2]] = row[1]
 	}
 	for name, layer := range layers {
-		if parent := path.Dir(name); parent == "." || parent == "cmd" {
+		parent := path.Dir(name)
+		if parent == "." || parent == "cmd" || got[name] != "" {
 			want[name] = strconv.Itoa(layer)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestEachFileOfALargePackageHasATopic(t *testing.T) {
-	for _, name := range []string{"agent", "api", "fsm"} {
+	for _, name := range []string{"agent", "controller/api", "fsm"} {
 		for _, problem := range topicProblems(t, os.DirFS(filepath.Join("..", "..", name))) {
 			t.Errorf("%s/%s", name, problem)
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/e2e"
 )
 

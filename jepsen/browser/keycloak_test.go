@@ -19,7 +19,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"rcd/internal/signin"
+	"rcd/internal/auth/signin"
 	"rcd/jepsen/e2e"
 )
 

@@ -14,14 +14,17 @@ import (
 	"testing"
 	"time"
 
-	"rcd/api"
 	"rcd/client"
+	"rcd/controller/api"
+	"rcd/controller/api/audit"
+	"rcd/controller/api/auth"
+	"rcd/controller/api/eventlog"
+	"rcd/controller/web"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/raftnode/inspect"
 	"rcd/relay"
-	"rcd/web"
 	"rcd/wire"
 )
 
@@ -31,8 +34,8 @@ type lab struct {
 	api.Backend // panics for what the pages do not use
 
 	machine   *fsm.Machine
-	events    *api.EventLog
-	decisions api.Decisions
+	events    *eventlog.Log
+	decisions audit.Decisions
 	random    *rand.Rand
 	memory    map[string]uint64 // of each GPU of a host, in bytes
 	hosts     []string
@@ -225,11 +228,11 @@ func (l *lab) Propose(_ context.Context, cmd []byte) (command.Result, uint64, er
 func (l *lab) Leader() api.Leader {
 	return api.Leader{ID: "c1", Term: labTerm, Self: true, Changed: make(chan struct{})}
 }
-func (l *lab) Halted() string            { return "" }
-func (l *lab) Events() *api.EventLog     { return l.events }
-func (l *lab) Decisions() *api.Decisions { return &l.decisions }
-func (l *lab) Attached(string) bool      { return true }
-func (l *lab) Copied(*model.Job) int64   { return 0 }
+func (l *lab) Halted() string              { return "" }
+func (l *lab) Events() *eventlog.Log       { return l.events }
+func (l *lab) Decisions() *audit.Decisions { return &l.decisions }
+func (l *lab) Attached(string) bool        { return true }
+func (l *lab) Copied(*model.Job) int64     { return 0 }
 
 func (l *lab) Removed() bool                            { return false }
 func (l *lab) Replaying() (string, *wire.Replay)        { return "", nil }
@@ -317,7 +320,7 @@ func (o *labOutput) Next(ctx context.Context) (relay.Record, error) {
 // serve serves the API and the dashboard for ann until the test ends, and returns the address.
 func (l *lab) serve(t testing.TB) string {
 	t.Helper()
-	tokens, err := api.ParseTokens(labToken + ":admin")
+	tokens, err := auth.ParseTokens(labToken + ":admin")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -331,7 +334,7 @@ func (l *lab) serve(t testing.TB) string {
 		t.Fatal(err)
 	}
 	origin := "http://" + listener.Addr().String()
-	access := api.NewAccess(tokens, l.machine.View, logger)
+	access := auth.NewAccess(tokens, l.machine.View, logger)
 	serving.Go(func() { access.Run(ctx) })
 	handler := api.New(api.Config{NodeID: "c1", Instance: "lab", Access: access, Logger: logger, Streams: new(api.Streams)}, l)
 	pages := web.New(web.Config{Submitter: "ann", Logger: logger, Connect: func(_ *http.Request, o client.Options) (*client.Client, error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"rcd/fsm/command"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/model"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
 	"rcd/wire"
 )
 

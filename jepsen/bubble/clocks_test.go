@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"rcd/api"
 	"rcd/client"
 	ctl "rcd/controller"
+	"rcd/controller/api"
 	"rcd/internal/clock"
 	"rcd/jepsen/rig"
 	"rcd/model"

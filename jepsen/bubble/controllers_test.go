@@ -18,7 +18,7 @@ import (
 	"rcd/client"
 	ctl "rcd/controller"
 	"rcd/fsm/command"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/rig"
 	"rcd/model"
 	"rcd/wire"

@@ -9,7 +9,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/jepsen/rig"
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 )
 
 // The cluster is large enough for two effects: the hosts spread their reconnects over more than

@@ -11,8 +11,8 @@ import (
 
 	"rcd/client"
 	ctl "rcd/controller"
-	"rcd/internal/bundle"
 	"rcd/internal/clock"
+	"rcd/internal/files/bundle"
 	"rcd/jepsen/rig"
 	"rcd/wire"
 )

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"rcd/api"
 	"rcd/client"
 	ctl "rcd/controller"
+	"rcd/controller/api"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/codec"

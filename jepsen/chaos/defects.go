@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"

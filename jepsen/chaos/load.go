@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/faults"
 	"rcd/jepsen/history"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"rcd/controller/web"
 	"rcd/jepsen/history"
-	"rcd/web"
 )
 
 //go:embed report.html

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/jepsen/e2e"
 	"rcd/wire"
 )

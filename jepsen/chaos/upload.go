@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/history"
 	"rcd/wire"

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/adminkey"
-	"rcd/internal/pki"
+	"rcd/internal/auth/adminkey"
+	"rcd/internal/net/pki"
 	"rcd/wire"
 )
 

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"rcd/agent/devlock"
-	"rcd/internal/await"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
+	"rcd/internal/testing/await"
 	"rcd/internal/testing/testbuild"
 	"rcd/jepsen/addr"
 	"rcd/wire"

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 func copySize() int64 {

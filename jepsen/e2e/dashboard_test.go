@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/net/websocket"
 
-	"rcd/web"
+	"rcd/controller/web"
 	"rcd/wire"
 )
 

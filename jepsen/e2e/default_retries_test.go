@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/wire"
 )
 

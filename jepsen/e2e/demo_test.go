@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 )
 
 // demo is scripts/demo with a command of its user.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 	"rcd/jepsen/loopfs"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 // startSmall returns a cluster with the host "small", whose disk has that many MiB.

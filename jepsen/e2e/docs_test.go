@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"rcd/docs"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/image"
 )

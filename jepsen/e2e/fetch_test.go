@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/filelock"
-	"rcd/internal/worktree"
+	"rcd/internal/disk/filelock"
+	"rcd/internal/files/worktree"
 	"rcd/wire"
 )
 

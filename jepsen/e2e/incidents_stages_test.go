@@ -21,7 +21,7 @@ import (
 
 	"rcd/client"
 	"rcd/internal/clock"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 	"rcd/jepsen/internal/gpus"
 	"rcd/wire"
 )

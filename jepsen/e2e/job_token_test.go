@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
 )
 
 // usesItsToken is a job on two hosts without a login. Its first attempt starts commands on both, and requeues

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"rcd/docs"
-	"rcd/internal/login"
-	"rcd/internal/pki"
+	"rcd/internal/auth/login"
+	"rcd/internal/net/pki"
 )
 
 // withRC lets a script on a machine call the programs by name.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"rcd/internal/packagelist"
+	"rcd/internal/jobenv/packagelist"
 )
 
 // localProject returns a Git repository that has a real virtual environment and enables

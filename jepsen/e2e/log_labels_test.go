@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 // shrinkingDisk is a probe that reports 1 GiB less free space on each run.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 const trainingsPage = "docs/run/long-trainings.md"

@@ -17,7 +17,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"rcd/web"
+	"rcd/controller/web"
 	"rcd/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 )
 
 // Proxy forwards the connections to one port, so that a test can cut them without affecting the

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/image"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/wire"
 )
 

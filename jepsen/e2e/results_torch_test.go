@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/internal/testing/frameworks"
 	"rcd/wire"
 )

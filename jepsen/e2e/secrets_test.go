@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/jobtoken"
-	"rcd/internal/pki"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/net/pki"
 	"rcd/jepsen/addr"
 )
 

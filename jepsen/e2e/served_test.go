@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/wire"
 )
 

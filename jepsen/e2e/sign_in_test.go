@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/signin"
+	"rcd/internal/auth/signin"
 )
 
 // ownMachine returns a desk that has only what rc login stores.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/mux"
+	"rcd/internal/net/mux"
 	"rcd/jepsen/addr"
 	"rcd/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/base"
+	"rcd/internal/testing/base"
 )
 
 // unsupportedReleases returns the commits whose programs cannot run beside the current ones, oldest

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 func TestAHostReportsThatItIgnoresTheActivePythonEnvironment(t *testing.T) {

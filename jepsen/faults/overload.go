@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/client"
-	"rcd/internal/await"
 	"rcd/internal/clock"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/e2e"
 	"rcd/wire"
 )

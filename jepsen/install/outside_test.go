@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"rcd/docs"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/e2e"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"rcd/docs"
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 // skipCompiler puts a go in PATH that writes empty files instead of rc and rcd, and a cross compiler.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 var volumeScale = flag.Int("install.volumes", 0, "run the volume benchmark at this percentage of 5 GB of data and 3 GB checkpoints")

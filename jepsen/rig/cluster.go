@@ -11,7 +11,7 @@ import (
 
 	"rcd/controller"
 	"rcd/controller/copies"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/raftnode"
 )
 

@@ -13,11 +13,11 @@ import (
 
 	"rcd/agent/orders"
 	"rcd/agent/state"
-	"rcd/internal/mux"
-	"rcd/internal/pki"
+	"rcd/internal/net/mux"
+	"rcd/internal/net/pki"
 	"rcd/model"
 	"rcd/relay"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

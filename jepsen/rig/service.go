@@ -11,7 +11,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
-	"rcd/session"
+	"rcd/relay/session"
 	"rcd/wire"
 )
 

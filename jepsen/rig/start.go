@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/wire"
 )
 

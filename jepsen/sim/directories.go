@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	"rcd/internal/bundle/unpack"
+	"rcd/internal/files/bundle/unpack"
 	"rcd/model"
-	rc "rcd/session"
+	rc "rcd/relay/session"
 	"rcd/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
-	rc "rcd/session"
+	rc "rcd/relay/session"
 	"rcd/wire"
 )
 

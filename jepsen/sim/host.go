@@ -10,7 +10,7 @@ import (
 	"rcd/agent/shim"
 	"rcd/agent/state"
 	"rcd/model"
-	rc "rcd/session"
+	rc "rcd/relay/session"
 	"rcd/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
-	rc "rcd/session"
+	rc "rcd/relay/session"
 )
 
 const (

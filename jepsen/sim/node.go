@@ -7,7 +7,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/fsm/command"
-	rc "rcd/session"
+	rc "rcd/relay/session"
 )
 
 // node is one controller: a replica, and the leader as long as it believes that it leads.

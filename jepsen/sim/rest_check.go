@@ -11,8 +11,8 @@ import (
 
 // These checks cover the "rest": files that a job writes outside its result paths. The rest must be
 // retained as long as the result paths, and storing it during rc save must not affect them.
-// released checks that hosts retain it. The simulator does not run agent/internal/workdir or
-// controller/internal/bundling, which choose the files to delete from a full disk.
+// released checks that hosts retain it. The simulator does not run agent/workdir or
+// controller/bundling, which choose the files to delete from a full disk.
 
 // savedPaths records that rc save stored an attempt's result paths. If the rest is also due, the
 // work counts as saved only once that is stored.

@@ -6,7 +6,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/model"
-	rc "rcd/session"
+	rc "rcd/relay/session"
 )
 
 // This file has what hosts do from model.ProtocolServed on. served_check.go checks it.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 // op is the operator of a term.

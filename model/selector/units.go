@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 // unitKind classifies what follows a number.

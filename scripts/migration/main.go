@@ -18,7 +18,7 @@ import (
 	"rcd/agent/record"
 	"rcd/agent/shim"
 	"rcd/agent/state"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/model"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 // fakeGo is a Go of $VERSION for macOS. A build writes a text file, and exits with $BUILD_CODE.

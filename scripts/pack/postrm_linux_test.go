@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 func TestRemovingThePackageNamesTheVolumes(t *testing.T) {

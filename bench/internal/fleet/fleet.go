@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/internal/testing/sandbox"
 	"rcd/jepsen/rig"
 )

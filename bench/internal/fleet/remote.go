@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 )
 
 // reconnectPoll is how often AwaitReconnect checks the hosts. It limits the precision of the

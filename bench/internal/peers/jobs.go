@@ -16,7 +16,7 @@ import (
 	"rcd/bench/internal/system"
 	"rcd/internal/clock"
 	"rcd/internal/testing/sandbox"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 const (

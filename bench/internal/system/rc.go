@@ -17,7 +17,7 @@ import (
 
 	"rcd/bench/internal/fleet"
 	"rcd/client"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/internal/testing/sandbox"
 	"rcd/model"
 	"rcd/wire"

@@ -8,7 +8,7 @@ import (
 
 	"rcd/internal/testing/sandbox"
 	"rcd/internal/testing/slurm"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // SlurmSettings make Slurm as fast as it gets for short jobs. All but the last two are from its High Throughput

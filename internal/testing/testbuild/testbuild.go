@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 // Variable is the environment variable with the directory of what was built in advance.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 func TestOnlyTheSameVariantReplacesABuild(t *testing.T) {

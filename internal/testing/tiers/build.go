@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/base"
-	"rcd/internal/exe"
+	"rcd/internal/testing/base"
+	"rcd/internal/testing/exe"
 	"rcd/internal/testing/testbuild"
 )
 

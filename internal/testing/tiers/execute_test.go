@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // samples are the tests that this program has when a test of the executor starts it.

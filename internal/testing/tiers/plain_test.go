@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/internal/testing/testbuild"
 )
 

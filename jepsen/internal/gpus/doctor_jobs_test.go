@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"rcd/agent/proc"
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 )
 
 // startDoctor starts rcd agent doctor behind a command like Options.Prefix. The function waits for it, and

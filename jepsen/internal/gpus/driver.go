@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/standin"
 )
 

@@ -20,9 +20,9 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/agent/state"
-	"rcd/internal/await"
-	"rcd/internal/exe"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/jepsen/addr"
 	"rcd/wire"
 )

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"rcd/agent/gpu"
-	"rcd/internal/exe"
 	"rcd/internal/testing/amdtree"
+	"rcd/internal/testing/exe"
 )
 
 // printGPUs prints the variables for the GPUs of a job; "-" is one that is not set.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 	"rcd/internal/testing/sandbox"
 	"rcd/internal/testing/slurm"
 	"rcd/internal/testing/tiers"

@@ -17,9 +17,9 @@ import (
 	"testing"
 
 	"rcd/agent/state"
-	"rcd/internal/await"
-	"rcd/internal/base"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/base"
 	"rcd/jepsen/e2e"
 	"rcd/model"
 	"rcd/raftnode/inspect"

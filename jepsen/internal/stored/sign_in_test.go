@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
-	"rcd/internal/signin"
+	"rcd/internal/auth/signin"
 	"rcd/wire"
 )
 

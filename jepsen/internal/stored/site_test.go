@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
-	"rcd/internal/login"
+	"rcd/internal/auth/login"
+	"rcd/internal/testing/await"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/e2e"
 	"rcd/wire"

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"rcd/agent/state"
-	"rcd/internal/base"
-	"rcd/internal/exe"
+	"rcd/internal/testing/base"
+	"rcd/internal/testing/exe"
 	"rcd/internal/version"
 	"rcd/jepsen/e2e"
 	"rcd/model"

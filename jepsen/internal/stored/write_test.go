@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/fsm/command"
-	"rcd/internal/await"
-	"rcd/internal/exe"
+	"rcd/internal/testing/await"
+	"rcd/internal/testing/exe"
 	"rcd/wire"
 )
 

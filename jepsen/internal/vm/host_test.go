@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/await"
+	"rcd/internal/testing/await"
 	"rcd/internal/testing/tiers"
 	"rcd/wire"
 )

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"rcd/internal/base"
+	"rcd/internal/testing/base"
 	"rcd/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/fsm"
 )
 

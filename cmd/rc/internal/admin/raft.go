@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

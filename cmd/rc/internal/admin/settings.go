@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/typed"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/text/typed"
 	"rcd/model"
 )
 

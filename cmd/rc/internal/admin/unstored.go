@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/overload"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/net/overload"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

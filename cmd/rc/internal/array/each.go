@@ -13,10 +13,10 @@ import (
 	"strings"
 	"sync"
 
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/nearest"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/nearest"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 func parsed(t *testing.T, flags ...string) *Each {

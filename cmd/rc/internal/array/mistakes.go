@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // These checks find spellings of --each that are valid, and probably do not mean what their author expects.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"unicode"
 
-	"rcd/internal/textfile"
+	"rcd/internal/text/textfile"
 	"rcd/model"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"rcd/internal/textfile"
+	"rcd/internal/text/textfile"
 )
 
 // tableOf returns the columns of a table as "a=1|2 b=3|4", and its warnings.

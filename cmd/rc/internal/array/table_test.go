@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/script"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/jobenv/script"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

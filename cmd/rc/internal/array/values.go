@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/internal/textfile"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -15,9 +15,9 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	jobs "rcd/cmd/rc/internal/job"
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/resultfs"
-	"rcd/internal/textfmt"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/resultfs"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"rcd/client"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 )
 
 // keepingRules wraps a download into a project so that it does not overwrite ignore rules or other

@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	jobs "rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,10 +9,10 @@ import (
 	"sync"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"rcd/client"
 	"rcd/filecopy"
-	"rcd/internal/packagelist"
+	"rcd/internal/jobenv/packagelist"
 )
 
 // WithoutPackageList wraps run so that downloading a job's whole directory does not leave rc's list

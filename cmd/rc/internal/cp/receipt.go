@@ -15,7 +15,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/filename"
+	"rcd/internal/files/filename"
 	"rcd/wire"
 )
 

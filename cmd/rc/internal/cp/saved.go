@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/wire"

@@ -12,13 +12,13 @@ import (
 	"sync"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/unpack"
-	"rcd/internal/gitdir"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/unpack"
+	"rcd/internal/files/gitdir"
 )
 
 // Copier copies files through a cluster.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"rcd/internal/oldtext"
+	"rcd/internal/text/oldtext"
 	"rcd/wire"
 )
 

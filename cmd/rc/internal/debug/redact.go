@@ -3,7 +3,7 @@ package debug
 import (
 	"slices"
 
-	"rcd/internal/oldtext"
+	"rcd/internal/text/oldtext"
 	"rcd/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/wire"
 )
 

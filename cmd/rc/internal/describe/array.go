@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -10,9 +10,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

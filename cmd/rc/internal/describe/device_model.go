@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"sync"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/typed"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/model/selector"
 	"rcd/wire"

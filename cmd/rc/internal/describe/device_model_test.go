@@ -7,7 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

@@ -3,7 +3,7 @@ package describe
 import (
 	"testing"
 
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/wire"
 )
 

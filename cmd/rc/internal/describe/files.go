@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/textfmt"
 )
 
 // LocalPackages is what a job with --local-packages gets from the local Python environment.

@@ -3,7 +3,7 @@ package describe
 import (
 	"strings"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // MemberLines collects messages about the members of an array, so that a host that is away causes only one.

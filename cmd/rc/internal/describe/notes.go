@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

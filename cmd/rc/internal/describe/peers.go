@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/wire"
 )
 

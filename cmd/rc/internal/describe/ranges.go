@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // Ranges returns IDs of devices that are separated by commas as ranges, such as "box:gpu0-7".

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

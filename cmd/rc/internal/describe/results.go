@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/wire"
 )
 

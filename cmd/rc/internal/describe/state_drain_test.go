@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/wire"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/volumedir"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/files/volumedir"
 	"rcd/model"
 	"rcd/wire"
 )

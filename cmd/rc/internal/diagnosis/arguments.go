@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/script"
+	"rcd/internal/jobenv/script"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"rcd/cmd/rc/internal/python"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/text/textfmt"
 )
 
 // This file finds the declaration behind a missing package in the project's dependency files.

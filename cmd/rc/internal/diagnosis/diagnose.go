@@ -1,7 +1,7 @@
 package diagnosis
 
 import (
-	"rcd/cmd/rc/internal/python"
+	"rcd/cmd/rc/internal/local/python"
 	"rcd/model"
 	"rcd/wire"
 )

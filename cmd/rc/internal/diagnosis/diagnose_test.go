@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/python"
+	"rcd/cmd/rc/internal/local/python"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -12,11 +12,11 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/cmd/rc/internal/python"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/internal/textfile"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfile"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/project"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/script"
+	"rcd/internal/jobenv/script"
 )
 
 // This file blames a missing GPU on a job that set CUDA_VISIBLE_DEVICES itself. Research scripts

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/realpath"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/python"
-	"rcd/internal/packagelist"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/files/worktree"
+	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/textfmt"
 )
 
 // This file bases the advice about a module on what provides it on the user's machine.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 func TestALogCannotContainAStep(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/venv"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/venv"
+	"rcd/internal/files/worktree"
 )
 
 // This file finds what provides a module on this machine.

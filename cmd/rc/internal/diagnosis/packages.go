@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/python"
-	"rcd/internal/nospace"
-	"rcd/internal/packagelist"
-	"rcd/internal/script"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/disk/nospace"
+	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/jobenv/script"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

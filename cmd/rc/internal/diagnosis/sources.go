@@ -10,7 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/files"
-	"rcd/internal/nearest"
+	"rcd/internal/text/nearest"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -8,8 +8,8 @@ import (
 
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/script"
-	"rcd/internal/textfmt"
+	"rcd/internal/jobenv/script"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

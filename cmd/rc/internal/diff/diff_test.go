@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/filecopy"
-	"rcd/internal/bundle/pack"
+	"rcd/internal/files/bundle/pack"
 	"rcd/internal/testing/nonzero"
 	"rcd/wire"
 )

@@ -13,8 +13,8 @@ import (
 	unified "github.com/rogpeppe/go-internal/diff"
 
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/resultfs"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/resultfs"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 )
 
 // setsSecret reports whether a file is one for credentials, or is like secrets.yaml and sets one of the secrets.

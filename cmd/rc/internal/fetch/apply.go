@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/filename"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/filename"
 )
 
 // This file applies a plan. It is the only code that replaces or removes the user's files, and it only

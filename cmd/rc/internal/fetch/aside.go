@@ -7,11 +7,11 @@ import (
 	"path"
 	"slices"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 )
 
 // This file tracks results that were set aside: saved in a directory such as j-12/ instead of at

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/mirror"
 )
 
 func TestAConflictIsReportedUntilItIsResolved(t *testing.T) {

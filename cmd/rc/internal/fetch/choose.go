@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 // This file chooses what to download. It reads no contents, and changes nothing.

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 )
 
 // shell runs a script in the project, without the user's git settings.

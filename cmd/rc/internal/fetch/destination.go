@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/bundle/resultfs"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/bundle/resultfs"
+	"rcd/internal/files/worktree"
 )
 
 // destination is the local directory of a fetch.

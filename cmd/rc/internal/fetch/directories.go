@@ -11,13 +11,13 @@ import (
 	"sync"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/resultfs"
-	"rcd/internal/durable"
-	"rcd/internal/textfmt"
+	"rcd/internal/disk/durable"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/resultfs"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

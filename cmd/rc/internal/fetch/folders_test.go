@@ -16,8 +16,8 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/bundle/resultfs"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/bundle/resultfs"
 	"rcd/wire"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
 )
 
 // FetchedFiles returns the files of a tree that a fetch wrote, except for tracked code. It reads the

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/testing/seed"
 )
 

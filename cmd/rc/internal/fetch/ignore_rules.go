@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/files/worktree"
 )
 
 // This file keeps a job's results from making later submissions send files that the user ignores.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/bundle"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/volumestate"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/worktree"
 )
 
 // This file decides where the ledger stores a directory's records. There are three locations:

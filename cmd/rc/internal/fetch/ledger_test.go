@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 )
 
 // mark gives the project a checkout ID.

@@ -16,9 +16,9 @@ import (
 
 	"rcd/client"
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/resultlist"
 	"rcd/internal/codec"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/resultlist"
 	"rcd/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/files/worktree"
 )
 
 // partSuffix marks staging directories and partially copied files.

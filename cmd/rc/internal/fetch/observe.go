@@ -8,10 +8,10 @@ import (
 	"path"
 	"slices"
 
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
 )
 
 // This file gathers the input of a plan. It changes nothing outside the staging directory.

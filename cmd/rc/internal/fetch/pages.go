@@ -7,8 +7,8 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/progress"
+	"rcd/internal/files/bundle"
+	"rcd/internal/net/progress"
 )
 
 // This file stages the results that arrive in pages, without a transfer job.

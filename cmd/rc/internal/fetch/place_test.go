@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/pack"
-	"rcd/internal/bundle/resultfs"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/pack"
+	"rcd/internal/files/bundle/resultfs"
 	"rcd/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 )
 
 func TestPostponedResultsAreNotForgottenForThoseOfAParallelJob(t *testing.T) {

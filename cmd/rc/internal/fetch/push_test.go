@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/edits"
+	"rcd/internal/files/edits"
 )
 
 func TestAPushOmitsIgnoredOutputsEvenIfTheyChanged(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"path"
 
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 // sendReceipts tells the cluster about each finished job whose results are now all on this machine,

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 func TestOnlyFinalLocalCopiesCountForAReceipt(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/realpath"
 )
 
 // This file updates the project's mirror.Record during a fetch.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 )
 
 func TestATrackedOrLinkedRecordIsNotTrusted(t *testing.T) {

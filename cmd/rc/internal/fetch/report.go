@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/text/textfmt"
 )
 
 // maxNamed limits how many files a message lists.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/files/worktree"
 )
 
 // suggestVolumes adds advice about the results that were too large to download: to err if the disk

@@ -7,8 +7,8 @@ import (
 	"path"
 	"slices"
 
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/text/textfmt"
 )
 
 // This file handles local file systems that ignore case or Unicode normalization. There, a job's

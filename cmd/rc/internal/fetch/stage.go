@@ -13,7 +13,7 @@ import (
 
 	"rcd/filecopy"
 	"rcd/internal/clock"
-	"rcd/internal/filelock"
+	"rcd/internal/disk/filelock"
 )
 
 const (

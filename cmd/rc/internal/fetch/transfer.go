@@ -18,14 +18,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/cmd/rc/internal/array"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/filecopy"
-	"rcd/internal/bundle/unpack"
-	"rcd/internal/textfmt"
+	"rcd/internal/files/bundle/unpack"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

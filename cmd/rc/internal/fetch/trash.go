@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
 )
 
 // A fetch never unlinks a local file. It moves the file to a bin: a directory such as

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // UnfetchedText returns a reminder if a job has results that are not on this machine, or else "".

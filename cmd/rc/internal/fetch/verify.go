@@ -4,7 +4,7 @@ import (
 	"io/fs"
 	"time"
 
-	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 // This file decides when a matching size and modification time prove that a local copy is current.

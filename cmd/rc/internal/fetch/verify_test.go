@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/wire"
 )
 

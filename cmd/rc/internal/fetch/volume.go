@@ -13,15 +13,15 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/filecopy"
-	"rcd/internal/bundle/resultfs"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/bundle/resultfs"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/text/textfmt"
 )
 
 // A volume keeps no history, so rc treats a downloaded checkpoint as a backup: it may be the only

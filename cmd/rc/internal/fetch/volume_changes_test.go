@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/filecopy"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 // This file determines which files belong to a downloaded checkpoint. It changes nothing on disk,

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 // This file finds the local copies of files that a volume no longer contains. It reads no file

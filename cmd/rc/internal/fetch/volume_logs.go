@@ -3,8 +3,8 @@ package fetch
 import (
 	"slices"
 
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/mirror"
 )
 
 // This file lets --watch keep updating ("follow") a log that has outgrown the size limit for

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/filecopy"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/internal/text/textfmt"
 )
 
 // File names do not always show which files form a checkpoint: best.pt and last.pt can share a

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/realpath"
 )
 
 // This file replaces a checkpoint either completely or not at all. All old files are moved away

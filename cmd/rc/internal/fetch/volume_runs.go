@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/filecopy"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 )
 
 // A user deletes a run's local directory to start that run again, but jobs would resume from its

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/stored"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,8 +5,8 @@ import (
 	"path"
 	"slices"
 
-	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 // This file decides which of a volume's listed files to download.

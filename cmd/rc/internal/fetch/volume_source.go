@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/fetchplan"
 )
 
 // This file records which volume each local copy came from, because a fetch may move a copy to the

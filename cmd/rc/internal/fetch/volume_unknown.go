@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/filecopy"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 )
 
 // Local weights that the ledger does not know are either an addition, or replace the weights of a

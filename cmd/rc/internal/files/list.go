@@ -14,12 +14,12 @@ import (
 	"unicode/utf8"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/stored"
-	"rcd/internal/bundle"
-	"rcd/internal/rankcopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/rankcopy"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/rankcopy"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/rankcopy"
 )
 
 // rankFS is a rank's directory, in which all files or none are unchanged.

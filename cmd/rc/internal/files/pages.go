@@ -14,7 +14,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/resultlist"
 	"rcd/internal/codec"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/resultlist"
 	"rcd/model"
 	"rcd/wire"
 )

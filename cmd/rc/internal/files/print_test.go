@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/bundle"
+	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/files/bundle"
 	"rcd/wire"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/resultfs"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/bundle/resultfs"
 )
 
 func TestPullRequestsSeveralStoredFilesAtOnceAndOnlyTheWantedOnes(t *testing.T) {

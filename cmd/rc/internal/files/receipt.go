@@ -7,7 +7,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/stored"
-	"rcd/internal/bundle/resultlist"
+	"rcd/internal/files/bundle/resultlist"
 	"rcd/model"
 	"rcd/wire"
 )

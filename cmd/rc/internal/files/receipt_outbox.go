@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/internal/durable"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/internal/disk/durable"
 	"rcd/wire"
 )
 

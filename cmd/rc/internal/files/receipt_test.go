@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/internal/bundle/resultlist"
+	"rcd/internal/files/bundle/resultlist"
 	"rcd/model"
 	"rcd/wire"
 )

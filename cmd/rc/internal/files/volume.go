@@ -13,11 +13,11 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/bundle"
-	"rcd/internal/textfmt"
+	"rcd/internal/files/bundle"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

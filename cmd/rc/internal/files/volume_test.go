@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/model"
 	"rcd/wire"

@@ -11,8 +11,8 @@ import (
 	"sync"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/httpstream"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/net/httpstream"
 )
 
 // Usable returns the end of a message about a port on which nothing listens.

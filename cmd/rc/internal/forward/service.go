@@ -17,12 +17,12 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/clock"
-	"rcd/internal/httpstream"
-	"rcd/internal/oldtext"
-	"rcd/internal/textfmt"
+	"rcd/internal/net/httpstream"
+	"rcd/internal/text/oldtext"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 )
 
 // page is a help text: blocks of lines, with an empty line between them.

@@ -3,7 +3,7 @@ package job
 import (
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/model"
 )
 

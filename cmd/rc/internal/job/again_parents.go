@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/wire"
 )
 

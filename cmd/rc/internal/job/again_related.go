@@ -10,7 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/wire"
 )
 

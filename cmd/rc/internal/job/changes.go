@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/textfmt"
 )
 
 // This file refuses a job that would not read the files that the user expects, and remembers the

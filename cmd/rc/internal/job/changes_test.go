@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 // newChangesProject returns a project whose user has an empty cache.

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/overload"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/net/overload"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/wire"
 )
 

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/bundle"
-	"rcd/internal/script"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/bundle"
+	"rcd/internal/files/worktree"
+	"rcd/internal/jobenv/script"
 )
 
 // This file warns before a submission whose command refers to files that are not sent.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 	"rcd/wire"
 )
 

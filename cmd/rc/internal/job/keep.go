@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/realpath"
-	"rcd/internal/overload"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/internal/net/overload"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/model"
 	"rcd/wire"
 )

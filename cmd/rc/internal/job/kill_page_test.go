@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/internal/script"
+	"rcd/internal/jobenv/script"
 )
 
 // Only a job's own processes see the mount of --mirror. The Docker daemon resolves the project's path on

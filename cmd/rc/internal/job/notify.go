@@ -3,7 +3,7 @@ package job
 import (
 	"strings"
 
-	"rcd/cmd/rc/internal/joboption"
+	"rcd/cmd/rc/internal/cli/joboption"
 )
 
 // Notified returns the names in a value of --notify. RC_NOTIFY is the name of the submitter in the chat, if it

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/envfile"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/realpath"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/envfile"
+	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

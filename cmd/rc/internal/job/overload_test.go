@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/model"
 	"rcd/wire"
 )

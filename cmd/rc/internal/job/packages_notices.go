@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/python"
-	"rcd/cmd/rc/internal/realpath"
-	"rcd/internal/packagelist"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/textfmt"
 )
 
 const (

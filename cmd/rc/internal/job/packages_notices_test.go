@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/python"
-	"rcd/internal/packagelist"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/textfmt"
 )
 
 func TestNotesAboutPackagesFitATerminal(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/overload"
+	"rcd/internal/net/overload"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/human"
 	"rcd/wire"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/model"
 	"rcd/wire"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/wire"
 )
 

@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
 	"rcd/wire"
 )
 

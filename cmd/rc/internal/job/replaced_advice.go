@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/wire"
 )

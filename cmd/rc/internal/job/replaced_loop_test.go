@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/wire"
 )
 

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/stored"
-	"rcd/internal/overload"
-	"rcd/internal/textfmt"
+	"rcd/internal/net/overload"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

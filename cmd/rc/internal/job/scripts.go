@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/realpath"
-	"rcd/internal/script"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/internal/jobenv/script"
+	"rcd/internal/text/textfmt"
 )
 
 // maxScripts limits the files that are read for one call in the command of an array.

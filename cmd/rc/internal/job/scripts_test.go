@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/wire"
 )
 

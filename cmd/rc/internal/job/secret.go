@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/mask"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/auth/mask"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/overload"
-	"rcd/internal/textfmt"
+	"rcd/internal/net/overload"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

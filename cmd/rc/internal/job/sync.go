@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/internal/packagelist"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/internal/files/worktree"
+	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

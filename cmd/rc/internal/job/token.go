@@ -11,9 +11,9 @@ import (
 	"unicode"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/envfile"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/envfile"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/checkpoint"
-	"rcd/cmd/rc/internal/localchanges"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/localchanges"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
 )
 
 // upload relates the files of a submission to the project's earlier jobs. With --mirror, the

@@ -11,10 +11,10 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/localchanges"
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/localchanges"
+	"rcd/cmd/rc/internal/local/volumestate"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/stored"
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/filecopy"
 	"rcd/model"
 	"rcd/wire"

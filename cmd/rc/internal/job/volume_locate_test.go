@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/realpath"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/pki"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
+	"rcd/internal/net/pki"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/model"
 	"rcd/wire"
 )

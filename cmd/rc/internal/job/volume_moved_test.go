@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/cmd/rc/internal/volumeentry"
+	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/wire"
 )
 

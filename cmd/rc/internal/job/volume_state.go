@@ -5,9 +5,9 @@ import (
 	"context"
 	"sync"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/pki"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/volumestate"
+	"rcd/internal/net/pki"
 	"rcd/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rcd/cmd/rc/internal/realpath"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

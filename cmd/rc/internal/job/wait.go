@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/overload"
+	"rcd/internal/net/overload"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/diagnosis"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/internal/nearest"
-	"rcd/internal/typed"
+	"rcd/internal/text/nearest"
+	"rcd/internal/text/typed"
 )
 
 // Language models often send a number as a string, null for an argument that they do not need, or one

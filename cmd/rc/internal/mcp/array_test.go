@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/internal/login"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/internal/auth/login"
 	"rcd/model"
 	"rcd/wire"
 )

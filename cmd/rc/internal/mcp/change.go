@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/joboption"
 	"rcd/wire"
 )
 

@@ -11,14 +11,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

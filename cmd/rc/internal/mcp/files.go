@@ -9,12 +9,12 @@ import (
 	"unicode/utf8"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // FilesArgs are the arguments of the tool files.

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/foreign"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/submit"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/human"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

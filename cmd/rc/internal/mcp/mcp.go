@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/submit"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // Tools are the tools of rc mcp for one client. They can be called concurrently.

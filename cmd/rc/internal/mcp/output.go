@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/diagnosis"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

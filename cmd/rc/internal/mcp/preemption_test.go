@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/internal/login"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/internal/auth/login"
 	"rcd/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/joboption"
+	"rcd/cmd/rc/internal/cli/joboption"
 )
 
 // EndArgs are the arguments of run and again for what happens when a job is stopped or fails.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/joboption"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits briefly; a longer job keeps running, and output reads its logs. For several commands on one device, use hold, then run with "in", then stop. For a hyperparameter sweep, use run with "each". Stop what you no longer need, because others may be waiting.

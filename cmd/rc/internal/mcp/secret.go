@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/mask"
-	"rcd/internal/textfmt"
+	"rcd/internal/auth/mask"
+	"rcd/internal/text/textfmt"
 )
 
 // secrets are the variables of rc mcp --secret. The tools take no other value from the environment of rc, and no

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // The tool files makes a text printable before Call sees it.

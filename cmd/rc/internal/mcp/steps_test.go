@@ -9,9 +9,9 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/mask"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/auth/mask"
+	"rcd/internal/text/textfmt"
 )
 
 func TestErrorsHaveStepsWithoutSecrets(t *testing.T) {

@@ -11,13 +11,13 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/joboption"
-	"rcd/cmd/rc/internal/localpath"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/internal/jobtoken"
-	"rcd/internal/nearest"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/joboption"
+	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/text/nearest"
 	"rcd/model"
 )
 

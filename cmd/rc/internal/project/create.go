@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/localpath"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/cmd/rc/internal/python"
-	"rcd/internal/durable"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/disk/durable"
+	"rcd/internal/files/worktree"
 )
 
 // ErrExists means that the project already has a file, which was not changed.

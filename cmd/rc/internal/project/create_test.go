@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
 )
 
 func findPlace(t *testing.T, dir string) *Place {

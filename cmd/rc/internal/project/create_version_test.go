@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/python"
+	"rcd/cmd/rc/internal/local/python"
 
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
 )
 
 // deactivate hides the environment of the developer who runs the tests.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"rcd/cmd/rc/internal/envfile"
-	"rcd/internal/textfile"
-	"rcd/internal/textfmt"
-	"rcd/internal/yamlconf"
+	"rcd/cmd/rc/internal/local/envfile"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/textfmt"
+	"rcd/internal/text/yamlconf"
 )
 
 // NoProfile is the name of a profile that ignores the file.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/localpath"
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 )
 
 // FileName is the name of the file.

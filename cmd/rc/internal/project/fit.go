@@ -3,7 +3,7 @@ package project
 import (
 	"slices"
 
-	"rcd/cmd/rc/internal/joboption"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/model"
 	"rcd/model/selector"
 )

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/joboption"
-	"rcd/internal/typed"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/joboption"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/model/selector"
 )

@@ -14,11 +14,11 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/joboption"
-	"rcd/internal/jobtoken"
-	"rcd/internal/login"
-	"rcd/internal/yamlconf"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/joboption"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/login"
+	"rcd/internal/text/yamlconf"
 )
 
 // tree creates files, and returns their directory. A name that ends with / is a directory, and a content

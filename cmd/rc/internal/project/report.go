@@ -9,8 +9,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/cli/human"
+	"rcd/cmd/rc/internal/cli/table"
 )
 
 // Source is where an option is set.

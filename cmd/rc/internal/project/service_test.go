@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
 )
 
 func TestAServiceTakesNoTimeLimitFromTheDefaults(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/cmd/rc/internal/python"
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 	"rcd/model"
 )
 

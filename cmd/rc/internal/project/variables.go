@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"rcd/cmd/rc/internal/envfile"
+	"rcd/cmd/rc/internal/local/envfile"
 )
 
 // pending is a variable with its value. That of the environment is read last.

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 )
 
 // Encoding a parsed file again would lose its comments and layout. Instead, this file proposes small

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"rcd/cmd/rc/internal/volumeentry"
+	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/model"
 )
 

@@ -11,14 +11,14 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/localpath"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/cmd/rc/internal/volumestate"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/internal/clock"
-	"rcd/internal/durable"
-	"rcd/internal/filelock"
+	"rcd/internal/disk/durable"
+	"rcd/internal/disk/filelock"
 	"rcd/model"
 )
 

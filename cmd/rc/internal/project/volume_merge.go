@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/localpath"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/textfile"
-	"rcd/internal/yamlconf"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/cmd/rc/internal/local/volumestate"
+	"rcd/internal/text/textfile"
+	"rcd/internal/text/yamlconf"
 	"rcd/model"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
 )
 
 func TestVolumesMergeByPathInTheSyncedDirectory(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/foreign"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/foreign"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
-	"rcd/internal/overload"
+	"rcd/internal/net/overload"
 )
 
 // Names are the commands of Slurm that rc supports.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/nearest"
+	"rcd/internal/text/nearest"
 )
 
 // argument is whether an option has a value.

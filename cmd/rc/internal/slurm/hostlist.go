@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/typed"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // Install creates the links with Names in a directory, all or none, and keeps those that exist. program is the name by

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/foreign"
+	"rcd/cmd/rc/internal/cli/foreign"
 	"rcd/model"
 	"rcd/wire"
 )

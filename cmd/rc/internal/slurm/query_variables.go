@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 // queryVariables returns the options of a command that Slurm also reads from variables, by variable.

@@ -12,7 +12,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
 )

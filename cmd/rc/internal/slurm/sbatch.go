@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/cmd/rc/internal/submit"
-	"rcd/internal/jobtoken"
-	"rcd/internal/login"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/login"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,7 +9,7 @@ import (
 
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

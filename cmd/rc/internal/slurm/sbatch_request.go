@@ -17,12 +17,12 @@ import (
 	"unicode"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
-	"rcd/cmd/rc/internal/envfile"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/envfile"
 	"rcd/cmd/rc/internal/slurm/runner"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

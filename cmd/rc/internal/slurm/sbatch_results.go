@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/joboption"
 	"rcd/model"
 )
 

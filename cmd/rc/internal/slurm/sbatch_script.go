@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/internal/textfile"
+	"rcd/internal/text/textfile"
 )
 
 // maxScriptBytes limits what is read of a script. It is the default of Slurm; less fits into a job.

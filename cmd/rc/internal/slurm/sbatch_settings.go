@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/joboption"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/model"
 )

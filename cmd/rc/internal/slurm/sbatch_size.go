@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

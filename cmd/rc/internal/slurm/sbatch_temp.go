@@ -7,7 +7,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/slurm/runner"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 func TestOnlyAValueInExportReplacesTheTemporaryDirectory(t *testing.T) {

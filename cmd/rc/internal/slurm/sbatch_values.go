@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/internal/typed"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
 )

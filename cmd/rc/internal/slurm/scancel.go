@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/jobtoken"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/auth/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/model"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/internal/clock"
 	"rcd/model"

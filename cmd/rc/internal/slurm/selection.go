@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
-	"rcd/internal/jobtoken"
-	"rcd/internal/login"
-	"rcd/internal/typed"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/login"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/cli/human"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"rcd/cmd/rc/internal/slurm/layout"
 	"rcd/cmd/rc/internal/slurm/runner"
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
 )
 
 // stepRequest is a command line of srun, with the defaults from the variables of the script.

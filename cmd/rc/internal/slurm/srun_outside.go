@@ -13,10 +13,10 @@ import (
 	"sync"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/submit"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // Foreground is the job of an srun that runs outside of a job. It is a job like that of sbatch, whose script is one step.

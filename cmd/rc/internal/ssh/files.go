@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/durable"
-	"rcd/internal/login"
-	"rcd/internal/sshkey"
+	"rcd/internal/auth/login"
+	"rcd/internal/auth/sshkey"
+	"rcd/internal/disk/durable"
 	"rcd/wire"
 )
 

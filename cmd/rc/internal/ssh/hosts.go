@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cli/config"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // lockDir waits until no other rc has locked a directory, and locks it.

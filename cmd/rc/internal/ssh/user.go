@@ -14,8 +14,8 @@ import (
 	"sync"
 	"syscall"
 
-	"rcd/cmd/rc/internal/config"
-	"rcd/internal/durable"
+	"rcd/cmd/rc/internal/cli/config"
+	"rcd/internal/disk/durable"
 )
 
 // ownConfig is the configuration of ssh that the user maintains.

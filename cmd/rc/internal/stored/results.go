@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"rcd/internal/bundle/resultfs"
+	"rcd/internal/files/bundle/resultfs"
 	"rcd/model"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"rcd/internal/bundle"
+	"rcd/internal/files/bundle"
 	"rcd/model"
 )
 

@@ -6,9 +6,9 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/localchanges"
-	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/worktree"
+	"rcd/cmd/rc/internal/local/localchanges"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/worktree"
 )
 
 // Tracker is a job.Tracker that can also submit its job.

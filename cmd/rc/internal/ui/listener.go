@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 // Listener is the port of a Gate, on 127.0.0.1.

@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

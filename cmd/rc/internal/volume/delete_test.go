@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 	"rcd/model"
 )
 

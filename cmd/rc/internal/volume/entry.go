@@ -11,15 +11,15 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
-	"rcd/internal/worktree"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

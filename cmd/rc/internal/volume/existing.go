@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

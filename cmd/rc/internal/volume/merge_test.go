@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"rcd/filecopy"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 )
 
 // jobOf parses words: NAME=DIGIT is a version of a file, -NAME a deletion, and <ID an ancestor.

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/fetch"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/cmd/rc/internal/volumestate"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

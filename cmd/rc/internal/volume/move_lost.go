@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"path"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 )
 
 // A user can also move a volume manually, with rc cp, rc volume add --on and rc volume clear --on.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

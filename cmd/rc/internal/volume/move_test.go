@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
-	"rcd/internal/volumedir"
+	"rcd/internal/files/volumedir"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/cmd/rc/internal/volumestate"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumestate"
 	"rcd/model"
 )
 

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/fetch"
-	"rcd/cmd/rc/internal/volumestate"
-	"rcd/internal/textfmt"
-	"rcd/internal/volumedir"
+	"rcd/cmd/rc/internal/local/volumestate"
+	"rcd/internal/files/volumedir"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -3,7 +3,7 @@ package volume
 import (
 	"testing"
 
-	"rcd/cmd/rc/internal/volumestate"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/volumeentry"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/volumeentry"
-	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/clock"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

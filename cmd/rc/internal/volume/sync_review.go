@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"rcd/filecopy"
-	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

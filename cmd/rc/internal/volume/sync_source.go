@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/localchanges"
-	"rcd/cmd/rc/internal/volumestate"
+	"rcd/cmd/rc/internal/local/localchanges"
+	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
-	"rcd/internal/worktree"
+	"rcd/internal/files/worktree"
 )
 
 // This file decides which local files may be uploaded to a volume.

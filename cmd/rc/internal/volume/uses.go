@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/textfmt"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/ident"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 )
 
 // plan is the part of a cluster that stays the same at each start.

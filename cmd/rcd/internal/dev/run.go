@@ -21,7 +21,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/client"
 	"rcd/internal/clock"
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -14,8 +14,8 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/probe"
 	"rcd/agent/proc"
-	"rcd/internal/exe"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
+	"rcd/internal/testing/exe"
 )
 
 // want fails unless a line has the status and contains the text, in its text or its fix.

@@ -19,7 +19,7 @@ import (
 	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/agent/state"
-	"rcd/internal/room"
+	"rcd/internal/disk/room"
 )
 
 func (h *host) cgroups(context.Context) Line {

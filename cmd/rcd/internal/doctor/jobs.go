@@ -16,7 +16,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/state"
-	"rcd/internal/systemd"
+	"rcd/agent/systemd"
 )
 
 func (h *host) homes(ctx context.Context) Line {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"rcd/agent/config"
-	"rcd/internal/setupenv"
+	"rcd/agent/setupenv"
 )
 
 // python checks whether --setup can make a virtual environment with pip, and Triton can compile.

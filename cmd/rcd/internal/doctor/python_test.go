@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"rcd/internal/exe"
+	"rcd/internal/testing/exe"
 )
 
 func TestMissingVenvPackageIsNamed(t *testing.T) {

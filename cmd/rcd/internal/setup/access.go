@@ -11,7 +11,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/client"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"

@@ -17,8 +17,8 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/script"
-	"rcd/internal/textfmt"
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/textfmt"
+	"rcd/internal/text/yamlconf"
 )
 
 // TryAccounts checks whether jobs can run with run_as: per-user, and returns an error if they

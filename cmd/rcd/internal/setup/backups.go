@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/yamlconf"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/probe"
-	"rcd/internal/yamlconf"
+	"rcd/internal/text/yamlconf"
 )
 
 // setting is a key of a configuration file. Without a value, it is not written.

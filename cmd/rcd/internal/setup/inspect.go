@@ -19,9 +19,9 @@ import (
 	"rcd/agent/state"
 	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
-	"rcd/internal/pki"
-	"rcd/internal/textfmt"
-	"rcd/internal/yamlconf"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/textfmt"
+	"rcd/internal/text/yamlconf"
 	"rcd/raftnode"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"rcd/deploy/systemd"
-	"rcd/internal/durable"
-	"rcd/internal/textfmt"
+	"rcd/internal/disk/durable"
+	"rcd/internal/text/textfmt"
 )
 
 func writeFile(path string, content []byte, mode fs.FileMode) error {

@@ -14,8 +14,8 @@ import (
 	"rcd/agent/config"
 	"rcd/client"
 	"rcd/controller"
-	"rcd/internal/dial"
-	"rcd/internal/pki"
+	"rcd/internal/net/dial"
+	"rcd/internal/net/pki"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -17,9 +17,9 @@ import (
 	"rcd/agent/probe"
 	"rcd/client"
 	"rcd/controller"
-	"rcd/internal/localsock"
-	"rcd/internal/pki"
-	"rcd/internal/yamlconf"
+	"rcd/internal/net/localsock"
+	"rcd/internal/net/pki"
+	"rcd/internal/text/yamlconf"
 )
 
 // box is a machine below a temporary root. Its commands are simulated, but its controller is real.

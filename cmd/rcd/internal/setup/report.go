@@ -9,7 +9,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/cmd/rcd/internal/doctor"
-	"rcd/internal/localsock"
+	"rcd/internal/net/localsock"
 )
 
 // printDevices prints the devices, and adds the doctor's findings to the warnings.

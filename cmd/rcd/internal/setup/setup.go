@@ -8,7 +8,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rcd/internal/doctor"
 	"rcd/controller"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 )
 
 // Options are the arguments of rcd init.

@@ -7,7 +7,7 @@ import (
 
 	"rcd/agent/proc"
 	"rcd/controller"
-	"rcd/internal/pki"
+	"rcd/internal/net/pki"
 )
 
 const annsLogins = "/home/ann/.config/rc/logins.yaml"

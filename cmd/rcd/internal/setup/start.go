@@ -16,8 +16,8 @@ import (
 	"rcd/agent"
 	"rcd/client"
 	"rcd/internal/clock"
-	"rcd/internal/localsock"
-	"rcd/internal/pki"
+	"rcd/internal/net/localsock"
+	"rcd/internal/net/pki"
 	"rcd/wire"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/client"
-	"rcd/internal/overload"
+	"rcd/internal/net/overload"
 	"rcd/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 // stepCommand returns the srun that takes the place of the script in the job of an srun.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/slurm/layout"
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 	"rcd/model"
 )
 

@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"rcd/cmd/rc/internal/failure"
-	"rcd/internal/lastline"
+	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/jobenv/lastline"
 	"rcd/model"
 )
 

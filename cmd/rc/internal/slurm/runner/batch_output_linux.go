@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/internal/mask"
+	"rcd/internal/auth/mask"
 )
 
 // scriptOutput copies the output of a script to its files and to the output of the job.

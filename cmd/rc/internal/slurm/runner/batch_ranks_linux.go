@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/internal/clock"
-	"rcd/internal/overload"
+	"rcd/internal/net/overload"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -4,8 +4,8 @@ import (
 	"io"
 	"strings"
 
-	"rcd/cmd/rc/internal/envfile"
-	"rcd/internal/mask"
+	"rcd/cmd/rc/internal/local/envfile"
+	"rcd/internal/auth/mask"
 )
 
 // secrets returns the exported tokens, which rc logs must not show. The program of the job masks them,

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/internal/testing/tiers"
 	"rcd/model"
 )

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"syscall"
 
-	"rcd/internal/jobtoken"
-	"rcd/internal/localsock"
-	"rcd/internal/mask"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/auth/mask"
+	"rcd/internal/net/localsock"
 )
 
 // Each srun of a script connects to the program that runs the script. It receives the signals for its tasks,

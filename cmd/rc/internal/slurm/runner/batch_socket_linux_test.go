@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"rcd/internal/await"
-	"rcd/internal/jobtoken"
+	"rcd/internal/auth/jobtoken"
+	"rcd/internal/testing/await"
 )
 
 func TestSrunReceivesTheSignalAndSendsItsOutputWithoutTheToken(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"io"
 	"net"
 
-	"rcd/internal/localsock"
-	"rcd/internal/login"
+	"rcd/internal/auth/login"
+	"rcd/internal/net/localsock"
 )
 
 // The token of a job cannot kill it, so scancel without a login lets the program that runs the script end the job.

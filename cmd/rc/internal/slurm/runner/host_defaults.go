@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 // WithoutHostDefaults returns environ without the variables that a job still has from its host. A script

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 // withDefaults returns the variables of a job that has only these, from its host.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/textfmt"
+	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 

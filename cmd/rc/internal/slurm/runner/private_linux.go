@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 // privateDir is a temporary directory that only the account of the job can enter. It has links to this program

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/term"
-	"rcd/internal/login"
+	"rcd/cmd/rc/internal/cli/term"
+	"rcd/internal/auth/login"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/slurm/layout"
+	"rcd/internal/auth/jobtoken"
 	"rcd/internal/clock"
-	"rcd/internal/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/internal/hostenv"
+	"rcd/internal/jobenv/hostenv"
 )
 
 // ofTaskHost reports whether tasks get a variable from their own host, and never from srun.

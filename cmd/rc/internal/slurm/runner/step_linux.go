@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/cli/failure"
 )
 
 // exitDelay is how long the report of an exit waits for the last output of its task.

@@ -5,5 +5,5 @@ package probe
 
 import (
 	_ "github.com/NVIDIA/go-nvml/pkg/nvml"
-	_ "rcd/session" // want "layer 3 is not below layer 2"
+	_ "rcd/relay/session" // want "layer 3 is not below layer 2"
 )

@@ -2,6 +2,6 @@
 package tiers
 
 import (
-	_ "rcd/internal/mux"
+	_ "rcd/internal/net/mux"
 	_ "rcd/jepsen/sim" // want "only from internal/"
 )

@@ -1,0 +1,17 @@
+package term
+
+import (
+	"io"
+
+	"rcd/internal/text/textfmt"
+)
+
+// LayOut formats a message for printing to w. Alternative steps each go on their own line. A single
+// step goes on its own line only on a terminal, where line wrapping would otherwise split the
+// command.
+func LayOut(w io.Writer, message string) string {
+	if textfmt.HasAlternatives(message) || OnTerminal(w) {
+		return textfmt.StepsBelow(message)
+	}
+	return textfmt.Line(message)
+}
