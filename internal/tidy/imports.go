@@ -1,6 +1,7 @@
 package tidy
 
 import (
+	"cmp"
 	"go/ast"
 	"slices"
 	"strconv"
@@ -27,7 +28,7 @@ func checkImports(r *report, name string, files []file) {
 			if own, ok := strings.CutPrefix(path, "rcd/"); !ok {
 				why = whyNotOwner(path, name, f.test)
 			} else if own != name { // else an external test of the package itself
-				why = whyNotLayer(own, layer, f.test)
+				why = cmp.Or(whyNotLayer(own, layer, f.test), whyNotGroup(own, name, f.test))
 			}
 			if why != "" {
 				r.at(spec.Pos(), "%s may not import %s: %s", name, path, why)
@@ -71,6 +72,19 @@ func whyNotLayer(rel string, layer int, test bool) string {
 		return "it has no layer"
 	case theirs >= layer:
 		return "layer " + strconv.Itoa(theirs) + " is not below layer " + strconv.Itoa(layer)
+	}
+	return ""
+}
+
+// whyNotGroup returns why package name must not import the package rel of this module, or "".
+func whyNotGroup(rel, name string, test bool) string {
+	for _, chain := range groups {
+		position := func(path string) int {
+			return slices.IndexFunc(chain, func(dir string) bool { return below(path, dir) })
+		}
+		if own, theirs := position(name), position(rel); !test && own >= 0 && theirs > own {
+			return chain[theirs] + " imports " + chain[own] + ", and never the reverse"
+		}
 	}
 	return ""
 }
