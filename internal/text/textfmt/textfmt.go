@@ -48,3 +48,12 @@ func ShellWord(word string) string {
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
+
+// ShellLine returns a program and its arguments as a line for a POSIX shell.
+func ShellLine(args []string) string {
+	words := make([]string, len(args))
+	for i, arg := range args {
+		words[i] = ShellWord(arg)
+	}
+	return strings.Join(words, " ")
+}
