@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"rcd/internal/net/pki"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
@@ -58,8 +60,10 @@ var (
 type APIError struct {
 	Status  int    // HTTP; 0 if it came inside a stream
 	Code    string // for programs, never empty
-	Message string // for people
-	Node    string // controller that rejected the request
+	Message string // for people; it ends with Steps
+	// Steps are the commands to run next, the recommended one first. Older controllers send none.
+	Steps []wire.Step
+	Node  string // controller that rejected the request
 	// RetryAfter is the time to wait before a retry, if the controller sent one.
 	RetryAfter time.Duration
 	// RequestID is the ID of the rejected request, "" for reads.
@@ -78,6 +82,14 @@ func (e *APIError) Error() string {
 		return e.Code
 	}
 	return e.Code + ": " + e.Message
+}
+
+// NextSteps returns e.Steps.
+func (e *APIError) NextSteps() []wire.Step { return e.Steps }
+
+// newAPIError returns an error that this package has found itself.
+func newAPIError(status int, code string, m suggest.Message) *APIError {
+	return &APIError{Status: status, Code: code, Message: m.String(), Steps: m.Steps}
 }
 
 // Is reports whether the error matches a sentinel error of this package.
@@ -145,6 +157,15 @@ type Failure struct {
 	Err     error  // an *APIError if the node responded that it cannot serve the request
 }
 
+// describe returns the address and its failure. It omits the node's steps, because an outage has its own.
+func (f Failure) describe() string {
+	why := Why(f.Err)
+	if refusal, ok := errors.AsType[*APIError](f.Err); ok {
+		why = suggest.Detach(why, refusal.Steps).Text
+	}
+	return f.Address + ": " + why
+}
+
 // OutageError means that no controller served the request within the retry timeout. It matches
 // ErrUnreachable.
 type OutageError struct {
@@ -195,7 +216,7 @@ func (e *OutageError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s\n", e.Code(), e.what())
 	for _, f := range e.Failures {
-		fmt.Fprintf(&b, "  %s: %s\n", f.Address, Why(f.Err))
+		fmt.Fprintf(&b, "  %s\n", f.describe())
 	}
 	return b.String() + e.Hint()
 }
@@ -212,7 +233,7 @@ func (e *OutageError) Message() string {
 func listed(failures []Failure) string {
 	var nodes []string
 	for _, f := range failures {
-		nodes = append(nodes, f.Address+": "+Why(f.Err))
+		nodes = append(nodes, f.describe())
 	}
 	return strings.Join(nodes, "; ")
 }
@@ -289,6 +310,30 @@ func (e *OutageError) Hint() string {
 		return "Add the other controllers to RC_CONTROLLER. Show their state: rc raft peers"
 	}
 	return "A quorum of the controllers must be running and connected. Show their state: rc raft peers"
+}
+
+// NextSteps returns the command that helps after the outage. If no controller responds, no rc command
+// would work, so the only step is the advice of Hint.
+func (e *OutageError) NextSteps() []wire.Step { return []wire.Step{e.nextStep()} }
+
+func (e *OutageError) nextStep() wire.Step {
+	if absentHost(e.Failures) != "" && !e.Unknown {
+		return steps.ListHosts
+	}
+	if e.Replaying() {
+		return steps.ShowReplay
+	}
+	switch e.Code() {
+	case wire.CodeOutcomeUnknown:
+		return steps.CheckOwnJobs
+	case wire.CodeOverloaded:
+		return steps.ShowLoad
+	case wire.CodeNotReady, wire.CodeNotInCluster, wire.CodeDiskFull:
+		return steps.ShowStatus
+	case wire.CodeNoLeader, wire.CodeHalted:
+		return steps.ShowPeers
+	}
+	return suggest.Advice(e.Hint())
 }
 
 // upgradeHint says what to do about a controller that is too old.

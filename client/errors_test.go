@@ -3,10 +3,12 @@ package client
 import (
 	"errors"
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -71,6 +73,53 @@ func TestOutageErrorParts(t *testing.T) {
 		}
 		if want := time.Duration(len(e.Failures)/2) * time.Second; e.RetryAfter() != want {
 			t.Errorf("retry after %v, want %v", e.RetryAfter(), want)
+		}
+	}
+}
+
+func TestARejectionHasTheStepsOfTheController(t *testing.T) {
+	bubble(t, func(t *testing.T, n *network) {
+		want := suggest.Text("job j-1 has already ended").With(suggest.RC("Run it as a new job", "again", "j-1"))
+		n.serve(t, "a:1", "c1", func(w http.ResponseWriter, _ *http.Request) {
+			answerJSON(w, http.StatusConflict, wire.Error{Code: "not_requeueable", Message: want.String(), Steps: want.Steps})
+		})
+		c, _ := n.client(t, Options{Controllers: []string{"a:1"}})
+		_, err := c.Job(t.Context(), "j-1")
+		refusal, ok := errors.AsType[*APIError](err)
+		if !ok || !reflect.DeepEqual(suggest.Of(refusal), want.Within("not_requeueable: ", "")) {
+			t.Errorf("got %#v, want the message %q and its step", err, want)
+		}
+		_, err = c.Job(t.Context(), "..")
+		if got := suggest.Of(err); len(got.Steps) == 0 || strings.Contains(got.Text, "rc jobs") {
+			t.Errorf("an invalid ID: got %#v, want a step that is not part of the text", got)
+		}
+	})
+}
+
+func TestAnOutageSuggestsACommandOnlyIfAControllerResponds(t *testing.T) {
+	responded := func(code string, replaying bool) []Failure {
+		refusal := newAPIError(http.StatusServiceUnavailable, code, suggest.Text("try again").With(suggest.RC("Of the node", "hosts")))
+		refusal.Replaying = replaying
+		return []Failure{{"a:1", refusal}}
+	}
+	for _, c := range []struct {
+		outage OutageError
+		want   string
+	}{
+		{OutageError{Failures: responded(wire.CodeNoLeader, false)}, "rc raft peers"},
+		{OutageError{Failures: responded(wire.CodeHalted, false)}, "rc raft peers"},
+		{OutageError{Failures: responded(wire.CodeNoLeader, true)}, "rc status"},
+		{OutageError{Failures: responded(wire.CodeOverloaded, false)}, "rc status"},
+		{OutageError{Failures: responded(wire.CodeNotInCluster, false)}, "rc status"},
+		{OutageError{Unknown: true}, "rc jobs --mine"},
+		{OutageError{Failures: []Failure{{"a:1", errnoRefused}}}, ""},
+	} {
+		got := c.outage.NextSteps()
+		if len(got) != 1 || got[0].Command() != c.want || c.want == "" && got[0].Label != c.outage.Hint() {
+			t.Errorf("%s: got %q, want the command %q", c.outage.Code(), got, c.want)
+		}
+		if text := c.outage.Error() + c.outage.Message(); strings.Contains(text, "Of the node") {
+			t.Errorf("%q contains the step of a node", text)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func (c *Client) KillPage(ctx context.Context, ids []string, o KillOptions) (ref
 	}
 	refused = map[string]error{}
 	for id, r := range result.Refused {
-		refused[id] = &APIError{Status: r.Status, Code: r.Error.Code, Message: r.Error.Message}
+		refused[id] = &APIError{Status: r.Status, Code: r.Error.Code, Message: r.Error.Message, Steps: r.Error.Steps}
 	}
 	return refused, nil
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -210,8 +212,8 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leade
 			}
 		}
 		if best.ID == "" {
-			return nil, &APIError{Status: http.StatusConflict, Code: wire.CodeCannotLead,
-				Message: "no other voter is reachable and connected to a quorum; list the controllers with rc raft peers"}
+			return nil, newAPIError(http.StatusConflict, wire.CodeCannotLead,
+				suggest.Text("no other voter is reachable and connected to a quorum").With(steps.ShowPeers))
 		}
 		id = best.ID
 	}
@@ -348,7 +350,7 @@ func (c *Client) find(ctx context.Context, name string) (*node, error) {
 		}
 		known = append(known, peer.ID)
 	}
-	return nil, &APIError{Status: http.StatusNotFound, Code: wire.CodeNotFound,
-		Message: fmt.Sprintf("no address known for controller %q; the cluster contains %s; use its address instead",
-			name, strings.Join(known, ", "))}
+	return nil, newAPIError(http.StatusNotFound, wire.CodeNotFound,
+		suggest.Textf("no address known for controller %q; the cluster contains %s; use its address instead",
+			name, strings.Join(known, ", ")).With(steps.ShowPeers))
 }

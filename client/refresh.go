@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"rcd/internal/auth/signin"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -121,13 +123,15 @@ func (r *refresher) renew(ctx context.Context, within time.Duration) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, signin.ErrRefused), errors.Is(err, fs.ErrNotExist):
-		return &APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: fmt.Sprintf("your sign-in has ended (%v); sign in again with: rc login", err)}
+		return newAPIError(http.StatusUnauthorized, wire.CodeUnauthorized,
+			suggest.Textf("your sign-in has ended (%v)", err).With(steps.SignInAgain))
 	case ok && refused.Code == wire.CodeIssuerUnavailable:
 		err = errors.New(refused.Message)
 	case ok && refused.Status < http.StatusInternalServerError:
 		// Report the controller's rejection of the refresh as a 401. If it were passed on as a 404,
 		// the caller would think that the job it asked for does not exist.
-		return &APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: "your sign-in has ended: " + refused.Message}
+		return newAPIError(http.StatusUnauthorized, wire.CodeUnauthorized,
+			suggest.Text("your sign-in has ended: "+suggest.Detach(refused.Message, refused.Steps).Text).With(signInSteps(refused)...))
 	}
 	return fmt.Errorf("refresh your sign-in: %w", err)
 }
@@ -197,4 +201,12 @@ func isUnauthorized(resp *http.Response) bool { return resp.StatusCode == http.S
 // controller, as opposed to a 401 from the service's own program.
 func controllerRefusedToken(resp *http.Response) bool {
 	return isUnauthorized(resp) && resp.Header.Get(wire.ServiceErrorHeader) != ""
+}
+
+// signInSteps returns the steps after a rejected refresh: those of the controller, or else a new sign-in.
+func signInSteps(refused *APIError) []wire.Step {
+	if len(refused.Steps) > 0 {
+		return refused.Steps
+	}
+	return []wire.Step{steps.ShowLogin}
 }

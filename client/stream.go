@@ -264,7 +264,7 @@ func translate(err error) error {
 		return &OutputError{Err: sink.Err}
 	}
 	if refusal, ok := errors.AsType[*wire.StreamError](err); ok {
-		return &APIError{Code: refusal.Code, Message: refusal.Message}
+		return &APIError{Code: refusal.Code, Message: refusal.Message, Steps: refusal.Steps}
 	}
 	return err
 }

@@ -3,6 +3,8 @@ package controller
 import (
 	"fmt"
 
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -176,39 +178,45 @@ func partOfDisk(bytes, size int64) string {
 	return textfmt.Size(bytes) + " of " + textfmt.Size(size)
 }
 
+var listVolumes = suggest.RC("List your volumes", "volume", "list", "--all")
+
 // ownerAdvice tells the user with the most data on the disk how to list that data.
-func (c diskCause) ownerAdvice(host string) string {
+func (c diskCause) ownerAdvice(host string) suggest.Message {
 	switch kind, _ := c.largestKind(); {
 	case c.job != nil && c.outside:
-		return fmt.Sprintf("%s writes these files outside its job directory. See: rc describe %[1]s", c.job.ID())
+		return suggest.Textf("%s writes these files outside its job directory", c.job.ID()).With(steps.ShowJob(c.job.ID()))
 	case c.job != nil && !c.inVolumes:
-		return "Delete what you no longer need. List the files: rc files " + c.job.ID()
+		return suggest.Text("Delete what you no longer need").With(suggest.RC("List the files", "files", c.job.ID()))
 	case kind == wire.HoldsVolumes:
-		return "Delete or move what you no longer need. List your volumes: rc volume list --all"
+		return suggest.Text("Delete or move what you no longer need").With(listVolumes)
 	case kind == wire.HoldsResults:
-		return "Fetch or delete your results. List them: rc files --unfetched"
+		return suggest.Text("Fetch or delete your results").With(suggest.RC("List them", "files", "--unfetched"))
 	}
-	return "The host deletes an environment once no job uses it. See the usage: rc describe " + host
+	return suggest.Text("The host deletes an environment once no job uses it").With(suggest.RC("See the usage", "describe", host))
 }
 
 // remedyFor returns advice on freeing space on host's full disk, addressed to the user named by
 // reader. Only a job's owner is shown the commands that delete the job's files.
-func (c diskCause) remedyFor(reader, host string) string {
-	switch j, owner := c.job, c.use.User; {
+func (c diskCause) remedyFor(reader, host string) suggest.Message {
+	switch owner := c.use.User; {
 	case reader != owner && c.isRunning():
-		return fmt.Sprintf("Ask %s to stop it and free space. An administrator can also stop it: rc kill %s", owner, j.ID())
+		return suggest.Textf("Ask %s to stop it and free space", owner).With(suggest.RC("An administrator can also stop it", "kill", c.job.ID()))
 	case reader != owner:
-		return "Ask " + owner + " to free space"
-	case j == nil:
+		return suggest.Textf("Ask %s to free space", owner).With(steps.ShowStatus)
+	case c.job == nil:
 		return c.ownerAdvice(host)
-	case c.inVolumes:
-		return fmt.Sprintf("Stop it with rc kill %s, then delete or move what you no longer need. List your volumes: rc volume list --all", j.ID())
-	case c.outside:
-		return fmt.Sprintf("Stop it with rc kill %s, then delete those files", j.ID())
-	case j.State.Terminal():
-		return fmt.Sprintf("If you no longer need its files, delete them: rc files %s --delete", j.ID())
-	case j.Kind != model.KindJob || !j.HasDirectory():
-		return "To stop it, run: rc kill " + j.ID()
 	}
-	return fmt.Sprintf("To stop it and delete its files, run: rc kill %s; rc wait %[1]s; rc files %[1]s --delete", c.job.ID())
+	stop := suggest.RC("Stop it", "kill", c.job.ID())
+	deleteFiles := func(label string) suggest.Step { return suggest.RC(label, "files", c.job.ID(), "--delete") }
+	switch j := c.job; {
+	case c.inVolumes:
+		return suggest.Text("Stop it, then delete or move what you no longer need").With(listVolumes, stop)
+	case c.outside:
+		return suggest.Text("Stop it, then delete those files").With(stop)
+	case j.State.Terminal():
+		return suggest.Text("It has ended").With(deleteFiles("If you no longer need its files, delete them"))
+	case j.Kind != model.KindJob || !j.HasDirectory():
+		return suggest.Text("It is still running").With(stop)
+	}
+	return suggest.Text("It is still running").With(stop, deleteFiles("When it has ended, delete its files"))
 }

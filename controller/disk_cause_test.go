@@ -54,7 +54,7 @@ func TestOpenFilesInVolumesAreCountedOnce(t *testing.T) {
 func TestTheOwnerOfAJobThatFillsAVolumeIsToldToStopItAndListTheVolumes(t *testing.T) {
 	cause := causeWithOpenFiles(model.JobRunning, annsVolumes)
 	for reader, isOwner := range map[string]bool{"ann": true, "bob": false} {
-		text := cause.remedyFor(reader, "box")
+		text := cause.remedyFor(reader, "box").String()
 		if !strings.Contains(text, "rc kill j-7") || strings.Contains(text, "rc volume list --all") != isOwner || strings.Contains(text, "rc files") {
 			t.Errorf("%s reads %q", reader, text)
 		}

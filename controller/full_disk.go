@@ -11,6 +11,8 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/net/localsock"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -27,7 +29,7 @@ func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 		return command.Result{}
 	}
 	message := c.fullDiskRefusal(decoded.Body, c.node.ReserveHalfUsed())
-	if message == "" {
+	if message.IsZero() {
 		return command.Result{}
 	}
 	view := c.machine.View()
@@ -36,21 +38,22 @@ func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 			return command.Result{}
 		}
 	}
-	return command.Result{Code: wire.CodeDiskFull, Message: message}
+	return command.Result{Code: wire.CodeDiskFull, Message: message.Text, Steps: message.Steps}
 }
 
-// fullDiskRefusal returns why a controller with a full disk rejects a command, or "" if it accepts it.
+// fullDiskRefusal returns why a controller with a full disk rejects a command, or zero if it accepts it.
 // rc fetch --watch submits transfers without end, so those of a job's files get only the first half of the
 // reserved space. Other transfers are always accepted, because rc volume clear is one.
-func (c *Controller) fullDiskRefusal(body any, reserveHalfUsed bool) string {
+func (c *Controller) fullDiskRefusal(body any, reserveHalfUsed bool) suggest.Message {
 	switch {
 	case addsWork(body):
 		return c.fullDiskTextFor(submitterOf(body))
 	case reserveHalfUsed && copiesJobFiles(body):
-		return fmt.Sprintf("controller %s has stopped transfers of job files, because the disk of %s is full; "+
-			"free space with rc files --delete or rc volume clear, or download with rc cp HOST:PATH", c.config.NodeID, c.config.DataDir)
+		return suggest.Textf("controller %s has stopped transfers of job files, because the disk of %s is full; "+
+			"free space with rc files --delete or rc volume clear, or download with rc cp HOST:PATH", c.config.NodeID, c.config.DataDir).
+			With(steps.ShowStatus)
 	}
-	return ""
+	return suggest.Message{}
 }
 
 // copiesJobFiles reports whether a command starts or records a transfer of a job's files. A page of
@@ -111,11 +114,11 @@ func groupByFullDisk(alarms []wire.Alarm, controller string) {
 
 // fullDiskTextFor returns the message for rejecting a submission because this controller's disk is
 // full. reader is the submitter. Unlike the alarm, the message says who can free space, and how.
-func (c *Controller) fullDiskTextFor(reader string) string {
+func (c *Controller) fullDiskTextFor(reader string) suggest.Message {
 	if d, cause := c.ownDiskCause(); d != nil {
-		return c.refusesJobsText() + cause.text() + ". " + cause.remedyFor(reader, d.hosts[0])
+		return cause.remedyFor(reader, d.hosts[0]).Within(c.refusesJobsText()+cause.text()+". ", "")
 	}
-	return c.refusesJobsText() + freeOwnDisk
+	return suggest.Text(c.refusesJobsText() + freeOwnDisk).With(steps.ShowStatus)
 }
 
 const freeOwnDisk = "free space on that disk. Users can still stop jobs and delete their own results and volumes"

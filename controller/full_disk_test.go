@@ -17,11 +17,11 @@ func TestDownloadsLeaveHalfOfTheReserveForDeletions(t *testing.T) {
 		"a volume command after that, too": {halfUsed: true},
 	} {
 		body := &command.JobEnqueue{Jobs: []model.JobSpec{{Kind: model.KindCopy, Of: c.of}}}
-		if message := new(Controller).fullDiskRefusal(body, c.halfUsed); (message != "") != c.refused {
+		if message := new(Controller).fullDiskRefusal(body, c.halfUsed); message.IsZero() == c.refused {
 			t.Errorf("%s: the refusal is %q, want one: %v", name, message, c.refused)
 		}
 	}
-	if new(Controller).fullDiskRefusal(&command.ResultsRead{}, true) == "" {
+	if new(Controller).fullDiskRefusal(&command.ResultsRead{}, true).IsZero() {
 		t.Error("the audit entries of pages can use up the reserve")
 	}
 }

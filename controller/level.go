@@ -8,6 +8,8 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/clock"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/version"
 	"rcd/wire"
 )
@@ -18,6 +20,7 @@ func (c *Controller) proposeSupported(ctx context.Context, cmd []byte) (command.
 	result, err := c.checkCommand(cmd, command.Level)
 	if result.Code == command.FeatureRefused {
 		result.Message += c.levelRemedy(ctx)
+		result.Steps = []suggest.Step{steps.ShowVersions}
 	}
 	if err != nil || result.Code != command.OK {
 		return result, 0, err
@@ -25,6 +28,7 @@ func (c *Controller) proposeSupported(ctx context.Context, cmd []byte) (command.
 	result, index, err := c.node.Propose(ctx, cmd)
 	if has := c.machine.View().FeatureLevel(); result.Code == command.UnknownSetting && has < c.machine.Knows() {
 		result.Message += fmt.Sprintf("; newer settings need a feature level above %d%s", has, c.levelRemedy(ctx))
+		result.Steps = result.Explanation().With(steps.ShowVersions).Steps
 	}
 	return result, index, err
 }
@@ -36,7 +40,7 @@ func (c *Controller) levelRemedy(ctx context.Context) string {
 	if held := wire.HeldLevel(c.RaftPeers(query)); held != "" {
 		return ": " + held
 	}
-	return "; upgrade all controllers, see: rc version"
+	return "; upgrade all controllers"
 }
 
 // heldLevel returns the feature level at which Config.MaxFeatureLevel holds the cluster, or 0. It is

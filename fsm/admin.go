@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -16,7 +17,7 @@ func (t *txn) deviceClear(b *command.DeviceClear) outcome {
 	inUse := slices.IndexFunc(affected, func(d *model.Device) bool { return d.State == model.DeviceUnhealthy && d.Lease != 0 })
 	switch {
 	case len(devices) == 0:
-		return reject(command.DeviceNotCleared, "no such device %q; see: rc devices", short(b.Device))
+		return reject(command.DeviceNotCleared, "no such device %q", short(b.Device)).with(steps.ListDevices)
 	case len(affected) == 0 && devices[0].ID != b.Device:
 		return reject(command.DeviceNotCleared, "no part of %s is out of service; there is nothing to clear", b.Device)
 	case len(affected) == 0:
@@ -69,7 +70,7 @@ func (t *txn) configSet(b *command.ConfigSet) outcome {
 	for _, s := range b.Settings {
 		rule := settingNamed(s.Name)
 		if rule == nil || t.meta.Feature < rule.level() {
-			return reject(command.UnknownSetting, "no such setting %q; see: rc settings", short(s.Name))
+			return reject(command.UnknownSetting, "no such setting %q", short(s.Name)).with(steps.ListSettings)
 		}
 		if rule.name == "keep_results_ms" && !t.isValidRetention(s.Value) {
 			return reject(command.SettingRefused, "keep_results_ms cannot be %d; use at least %d, or 0 once the cluster has feature level %d", s.Value, minuteMS, levelRetained)

@@ -7,6 +7,8 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/defect"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 )
 
 // runAll runs the commands of an entry in order. The scheduler runs after the last one.
@@ -232,10 +234,12 @@ func (t *txn) result(a outcome) command.Result {
 			r.Code = command.NotPlaced
 		}
 		if slices.Contains(t.userPaused, number) {
-			r.UserPaused, r.Message = true, strings.TrimPrefix(j.EndReason, noWaitPrefix)
+			r.UserPaused, r.Message = true, strings.TrimSuffix(strings.TrimPrefix(j.EndReason, noWaitPrefix), seeUnfetched)
+			r.Steps = []suggest.Step{steps.ListUnfetched}
 		}
 		if slices.Contains(t.skippedShort, number) {
 			r.ShortJobsOnly, r.Message = true, strings.TrimPrefix(j.EndReason, noWaitPrefix)
+			r.Steps = []suggest.Step{steps.ShowQueue, steps.ListDevices}
 		}
 	}
 	if a.array != 0 {
@@ -246,8 +250,10 @@ func (t *txn) result(a outcome) command.Result {
 	case (len(a.jobs) > 0 || a.array != 0) && len(r.Jobs) == 0 && r.Array == nil && a.Code == command.OK:
 		r.Code = command.NotFound
 		r.Message = "the request was accepted earlier and its jobs have been pruned; use a new request ID to submit again"
+		r.Steps = []suggest.Step{steps.ListJobs}
 	case r.Code == command.NotPlaced && !r.UserPaused && !r.ShortJobsOnly:
 		r.Message = "no matching device is free; submit the job without no_wait to queue it"
+		r.Steps = []suggest.Step{steps.ShowQueue, steps.ListDevices}
 	}
 	if a.service != "" && a.Code == command.OK {
 		r.Service = t.services.get(a.service)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
@@ -102,12 +103,13 @@ func (t *txn) checkTemplate(template *model.Template, only []uint32, identity st
 func (t *txn) ownedArray(number uint64, by, identity string, admin bool) (*model.ArraySummary, []*model.Job, outcome) {
 	s := t.Array(number)
 	if s == nil {
-		return nil, nil, t.notFound("no such array %s; see: rc jobs", model.ArrayID(number))
+		return nil, nil, t.notFound("array", model.ArrayID(number), steps.ListJobs)
 	}
 	members := t.ArrayMembers(number)
 	for _, j := range members { // the jobs of a batch can have different submitters
 		if !admin && !j.OwnedBy(identity, by) {
-			return nil, nil, reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwnerAs(j, identity, by))
+			return nil, nil, reject(command.NotJobOwner, "array %s: %s", s.ID(), NotOwnerAs(j, identity, by)).
+				with(steps.ShowSelf, steps.ListOwnJobs)
 		}
 	}
 	if badName(by) {

@@ -6,6 +6,7 @@ import (
 	"unicode"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -76,7 +77,7 @@ func (v *View) editMembers(g *model.Group, b *command.GroupSet) outcome {
 	}
 	for _, name := range b.Remove {
 		if !g.Has(name) {
-			return reject(command.BadRequest, "%q is not a member of %s; see: rc group", short(name), short(g.Name))
+			return reject(command.BadRequest, "%q is not a member of %s", short(name), short(g.Name)).with(steps.ListGroups)
 		}
 		g.Members, g.SignedIn = withMember(g.Members, name, false), withMember(g.SignedIn, name, false)
 	}
@@ -93,7 +94,7 @@ func (v *View) editMembers(g *model.Group, b *command.GroupSet) outcome {
 	case badCondition(b.Claim):
 		return reject(command.BadRequest, "invalid claim %q; use CLAIM=VALUE, such as groups=vision", short(b.Claim))
 	case v.Issuer(issuer) == nil:
-		return reject(command.BadRequest, "a claim needs its issuer; use --issuer with a name from: rc issuer")
+		return reject(command.BadRequest, "a claim needs its issuer; name one with --issuer").with(steps.ListIssuers)
 	case g.Issuer != issuer || g.Claim != b.Claim:
 		g.Issuer, g.Claim, g.SignedIn = issuer, b.Claim, nil
 	}
@@ -130,15 +131,15 @@ func (v *View) checkGroup(g *model.Group) outcome {
 	}
 	for _, name := range g.Members {
 		if badTokenName(name) || name == model.EveryUser {
-			return reject(command.BadRequest, "%q cannot be a member; use the names of tokens, see: rc token list", short(name))
+			return reject(command.BadRequest, "%q cannot be a member; use the names of tokens", short(name)).with(steps.ListTokens)
 		}
 	}
 	for _, host := range g.Hosts {
 		if v.agents.get(host) == nil && !isFutureHost(host) {
-			return reject(command.BadRequest, "%q is not the name of a host; see: rc hosts", short(host))
+			return reject(command.BadRequest, "%q is not the name of a host", short(host)).with(steps.ListHosts)
 		}
 		if other := v.GroupOf(host); other != nil && other.Name != g.Name {
-			return reject(command.HostOfGroup, "host %s belongs to group %s; remove it there first, see: rc group", host, other.Name)
+			return reject(command.HostOfGroup, "host %s belongs to group %s; remove it there first", host, other.Name).with(steps.ListGroups)
 		}
 	}
 	return outcome{}
@@ -152,7 +153,7 @@ func isFutureHost(name string) bool {
 
 func (t *txn) groupRemove(b *command.GroupRemove) outcome {
 	if t.groups.get(b.Name) == nil {
-		return reject(command.NotFound, "no such group %q; see: rc group", short(b.Name))
+		return reject(command.NotFound, "no such group %q", short(b.Name)).with(steps.ListGroups)
 	}
 	t.changeGroups(func() { t.groups.remove(b.Name) })
 	t.emit(command.Event{Kind: command.EventSettings, Reason: "group " + b.Name + " was removed"})

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -21,7 +22,7 @@ func badCondition(text string) bool {
 }
 
 func noIssuer(name string) outcome {
-	return reject(command.NotFound, "no such issuer %q; see: rc issuer", short(name))
+	return reject(command.NotFound, "no such issuer %q", short(name)).with(steps.ListIssuers)
 }
 
 func (t *txn) issuerSet(b *command.IssuerSet) outcome {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -118,7 +119,7 @@ func (t *txn) personSet(b *command.PersonSet) outcome {
 	case badTokenName(b.Name):
 		return reject(command.BadRequest, tokenNameInvalid)
 	case b.Subject == "" && old == nil:
-		return reject(command.NotFound, "no person has signed in as %s; see: rc issuer people", b.Name)
+		return reject(command.NotFound, "no person has signed in as %s", b.Name).with(suggest.RC("List the people", "issuer", "people"))
 	case b.Subject == "", old != nil && old.Subject == b.Subject:
 		// The name stays bound to the same subject.
 	case t.Issuer(b.Issuer) == nil:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -123,5 +124,6 @@ func (t *txn) signOut(number uint64) outcome {
 		}
 		return outcome{}
 	}
-	return reject(command.NotFound, "this token is not from a sign-in; an administrator can revoke it with: rc token revoke ID")
+	return reject(command.NotFound, "this token is not from a sign-in; an administrator can revoke it with: rc token revoke ID").
+		with(steps.ListTokens)
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -24,7 +26,8 @@ func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 	case issuer == nil:
 		return p, noIssuer(b.Issuer)
 	case known != nil && known.Blocked:
-		return p, reject(command.SignInBlocked, "an administrator has revoked the access of %s, and can lift that with: rc issuer unblock %[1]s", known.Name)
+		return p, reject(command.SignInBlocked, "an administrator has revoked the access of %s", known.Name).
+			with(suggest.RC("An administrator can lift that", "issuer", "unblock", known.Name))
 	case known != nil:
 		p = *known
 	case len(v.People()) >= model.MaxPeople:
@@ -43,7 +46,7 @@ func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 		return p, reject(command.BadRequest, "the hash of the secret is not a SHA-256, or already in use; generate a new secret")
 	}
 	if old == nil && restoresRevoked(&p, b) {
-		return p, reject(command.SignInBlocked, "this token was revoked; sign in again with: rc login")
+		return p, reject(command.SignInBlocked, "this token was revoked").with(steps.SignInAgain)
 	}
 	if b.Subject == "" || b.TTLMS <= 0 || b.TTLMS > model.SignInLifetime.Milliseconds() {
 		return p, reject(command.BadRequest, "the sign-in has no subject or an invalid lifetime; sign in again")

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/model/selector"
 	"rcd/scheduler"
@@ -27,9 +29,10 @@ func (t *txn) checkCopy(s *model.JobSpec, identity string) outcome {
 	} else {
 		switch j := t.jobs.get(s.Of); {
 		case j == nil:
-			return t.notFound("no such job %s; see: rc jobs", model.JobID(s.Of))
+			return t.notFound("job", model.JobID(s.Of), steps.ListJobs)
 		case !j.OwnedBy(identity, s.Submitter):
-			return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can copy its files%s", j.ID(), j.Submitter, OwnerAdvice(j, identity, s.Submitter))
+			return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can copy its files%s", j.ID(), j.Submitter, OwnerAdvice(j, identity, s.Submitter)).
+				with(steps.ShowSelf, steps.ListOwnJobs)
 		case j.Kind == model.KindCopy:
 			return reject(command.BadRequest, "%s is a copy itself; name a job or a device", j.ID())
 		case t.filesOf(j).Host != "":
@@ -56,7 +59,8 @@ func (v *View) checkHostOfCopy(s *model.JobSpec, identity string) outcome {
 		return a
 	}
 	if a := v.agents.get(host); a == nil || a.Silent {
-		return reject(command.HostSilent, "host %s is not in contact, so no files can be copied; try again when it is back, see: rc devices", host)
+		return reject(command.HostSilent, "host %s is not in contact, so no files can be copied; try again when it is back", host).
+			with(steps.ListHosts)
 	}
 	return outcome{}
 }
@@ -79,11 +83,14 @@ func (v *View) checkGuestCopy(row *model.Job, host string) outcome {
 	const closed = "host %s belongs to group %s, which does not allow guests, "
 	switch of := v.jobs.get(row.Of); {
 	case of == nil:
-		return reject(command.HostOfGroup, closed+"so you can only download the files of your jobs there; use: rc cp --no-clobber JOB:PATH .", host, group)
+		return reject(command.HostOfGroup, closed+"so you can only download the files of your jobs there; use: rc cp --no-clobber JOB:PATH .", host, group).
+			with(steps.ListGroups)
 	case of.AwaitsFiles() && !of.State.Terminal():
-		return reject(command.HostOfGroup, closed+"so job %s cannot receive its files; cancel it, then resubmit it to another host: rc kill %[3]s", host, group, of.ID())
+		return reject(command.HostOfGroup, closed+"so job %s cannot receive its files; cancel it, then resubmit it to another host", host, group, of.ID()).
+			with(suggest.RC("Cancel it", "kill", of.ID()))
 	case !slices.ContainsFunc(v.DevicesOn(host), confinesCopies):
-		return reject(command.HostOfGroup, closed+"and its rcd is too old to limit a copy to the files of job %s; ask its operator to upgrade it", host, group, of.ID())
+		return reject(command.HostOfGroup, closed+"and its rcd is too old to limit a copy to the files of job %s; ask its operator to upgrade it", host, group, of.ID()).
+			with(steps.ListGroups)
 	}
 	return outcome{}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -17,9 +18,9 @@ func (t *txn) hostDrain(b *command.HostDrain) outcome {
 	switch {
 	case a == nil && t.devices.get(b.Host) != nil:
 		host, _ := model.SplitDeviceID(b.Host)
-		return reject(command.NotFound, "%q is a device; only whole hosts can be drained: use %q", short(b.Host), host)
+		return reject(command.NotFound, "%q is a device; only whole hosts can be drained: use %q", short(b.Host), host).with(steps.ListHosts)
 	case a == nil:
-		return reject(command.NotFound, "no such host %q; see: rc devices", short(b.Host))
+		return reject(command.NotFound, "no such host %q", short(b.Host)).with(steps.ListHosts)
 	case b.DeadlineMS != nil && (*b.DeadlineMS < 0 || *b.DeadlineMS > maxRuntimeS*secondMS):
 		return reject(command.BadRequest, "the deadline must be from 0s to 3650d from now")
 	case badName(b.By):

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
@@ -153,7 +154,7 @@ func (t *txn) checkDevices(s *model.JobSpec) outcome {
 		return t.checkPinned(s)
 	}
 	if t.meta.Feature >= command.LevelParts && !s.MayShareGPU() && strings.Contains(s.Selector, model.PartLabel) {
-		return reject(command.BadSelector, "a selector cannot ask for parts of GPUs; use --vram, with one device")
+		return reject(command.BadSelector, "a selector cannot ask for parts of GPUs; use --vram, with one device").with(steps.ListDevices)
 	}
 	if a := t.checkSelector(s.Selector, s.MaxRuntimeS); a.Code != command.OK {
 		return t.blameDisplay(s, t.blameVRAM(s, t.blameRequirements(s, a)))
@@ -185,15 +186,16 @@ func (t *txn) checkPinned(s *model.JobSpec) outcome {
 		d := t.devices.get(id)
 		switch {
 		case (d == nil || d.Absent) && t.dividedText(id) != "":
-			return reject(command.UnknownDevice, "%s", t.dividedText(id))
+			return reject(command.UnknownDevice, "%s", t.dividedText(id)).with(steps.ListDevices)
 		case d == nil:
-			return reject(command.UnknownDevice, "no such device %q; see: rc devices", short(id))
+			return reject(command.UnknownDevice, "no such device %q", short(id)).with(steps.ListDevices)
 		case d.Absent:
-			return reject(command.UnknownDevice, "%s is no longer declared by its host; choose another device; see: rc devices", d.ID)
+			return reject(command.UnknownDevice, "%s is no longer declared by its host; choose another device", d.ID).with(steps.ListDevices)
 		case i > 0 && d.Host != t.mustDevice(ids[0]).Host:
 			return reject(command.BadRequest, "%s and %s are on different hosts; name devices of one host, or use a selector and several hosts", ids[0], d.ID)
 		case !scheduler.Tolerates(d.MaxRuntimeS, s.MaxRuntimeS):
-			return reject(command.RuntimeAboveLimit, "%s is more than %s allows (%s); request less or use another device", model.Seconds(s.MaxRuntimeS), d.ID, model.Seconds(d.MaxRuntimeS))
+			return reject(command.RuntimeAboveLimit, "%s is more than %s allows (%s); request less or use another device", model.Seconds(s.MaxRuntimeS), d.ID, model.Seconds(d.MaxRuntimeS)).
+				with(steps.ListDevices)
 		}
 	}
 	if a := t.checkVRAM(ids, s); a.Code != command.OK {
@@ -215,22 +217,28 @@ func (t *txn) checkProtocol(devices []string, s *model.JobSpec) outcome {
 	case d == nil || s.HostProtocol() == 0 || scheduler.Supports(d, s):
 		return outcome{}
 	case len(s.Volumes) > 0:
-		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which cannot mount volumes; upgrade it", d.Host)
+		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which cannot mount volumes; upgrade it", d.Host).
+			with(steps.ListDevices)
 	case s.Setup != "":
-		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which cannot run a set-up; upgrade it, or use another host", d.Host)
+		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which cannot run a set-up; upgrade it, or use another host", d.Host).
+			with(steps.ListDevices)
 	case len(s.Secrets) > 0:
-		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not mask secrets; upgrade it, or use another host", d.Host)
+		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not mask secrets; upgrade it, or use another host", d.Host).
+			with(steps.ListDevices)
 	case s.Bundle != nil && !s.UsesResults() && s.Serves == nil:
-		return reject(command.BundleUnsupported, "host %s has an older version of rcd, which cannot fetch the files of this job; upgrade it, or use another host", d.Host)
+		return reject(command.BundleUnsupported, "host %s has an older version of rcd, which cannot fetch the files of this job; upgrade it, or use another host", d.Host).
+			with(steps.ShowVersions)
 	}
-	return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not support an option of this job; upgrade it, or use another host", d.Host)
+	return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which does not support an option of this job; upgrade it, or use another host", d.Host).
+		with(steps.ListDevices)
 }
 
 // checkRuntime rejects a runtime that one of the devices does not allow.
 func (t *txn) checkRuntime(devices []string, runtimeS int64) outcome {
 	for _, id := range devices {
 		if d := t.devices.get(id); d != nil && !scheduler.Tolerates(d.MaxRuntimeS, runtimeS) {
-			return reject(command.RuntimeAboveLimit, "%s is more than %s allows (%s); request less", model.Seconds(runtimeS), d.ID, model.Seconds(d.MaxRuntimeS))
+			return reject(command.RuntimeAboveLimit, "%s is more than %s allows (%s); request less", model.Seconds(runtimeS), d.ID, model.Seconds(d.MaxRuntimeS)).
+				with(steps.ListDevices)
 		}
 	}
 	return outcome{}
@@ -241,21 +249,24 @@ func (t *txn) checkRuntime(devices []string, runtimeS int64) outcome {
 func (t *txn) checkSelector(text string, runtimeS int64) outcome {
 	parsed, err := t.lastSelector.parse(t.View, text)
 	if err != nil {
-		return reject(command.BadSelector, "%s.", err)
+		return reject(command.BadSelector, "%s.", err).with(steps.ListDevices)
 	}
 	matched, tolerated := t.sched.Serves(text, parsed, runtimeS)
 	onlyVRAM := strings.HasPrefix(text, "!"+model.SlotLabel) // the submitter gave no selector
 	switch {
 	case !matched && onlyVRAM:
-		return reject(command.NoMatchingDevice, "no registered GPU meets the requirements of the job; see: rc devices")
+		return reject(command.NoMatchingDevice, "no registered GPU meets the requirements of the job").with(steps.ListDevices)
 	case !tolerated && onlyVRAM:
-		return reject(command.RuntimeAboveLimit, "%s is more than any device with enough GPU memory allows; request less", model.Seconds(runtimeS))
+		return reject(command.RuntimeAboveLimit, "%s is more than any device with enough GPU memory allows; request less", model.Seconds(runtimeS)).
+			with(steps.ListDevices)
 	case !matched:
-		return reject(command.NoMatchingDevice, "no registered device matches %q; see: rc devices", short(model.WithoutProtocol(text)))
+		return reject(command.NoMatchingDevice, "no registered device matches %q", short(model.WithoutProtocol(text))).with(steps.ListDevices)
 	case !tolerated && model.WithoutProtocol(text) == "": // a job without a GPU needs no selector either
-		return reject(command.RuntimeAboveLimit, "%s is more than any slot allows (cpu_slot_max_runtime); request less", model.Seconds(runtimeS))
+		return reject(command.RuntimeAboveLimit, "%s is more than any slot allows (cpu_slot_max_runtime); request less", model.Seconds(runtimeS)).
+			with(steps.ListDevices)
 	case !tolerated:
-		return reject(command.RuntimeAboveLimit, "%s is more than any device that matches %q allows; request less", model.Seconds(runtimeS), short(model.WithoutProtocol(text)))
+		return reject(command.RuntimeAboveLimit, "%s is more than any device that matches %q allows; request less", model.Seconds(runtimeS), short(model.WithoutProtocol(text))).
+			with(steps.ListDevices)
 	}
 	return outcome{}
 }
@@ -303,10 +314,12 @@ func (t *txn) checkQueue(all []model.Job) outcome {
 	}
 	full := int64(t.queueLen()+len(rows)) > t.settings.MaxQueued
 	if full && !(len(rows) == 1 && t.sched.Placeable(new(rows[0]), t.UptimeMS())) {
-		return reject(command.QueueFull, "the queue is full (max_queued is %d); try again when some jobs have started", t.settings.MaxQueued)
+		return reject(command.QueueFull, "the queue is full (max_queued is %d); try again when some jobs have started", t.settings.MaxQueued).
+			with(steps.ShowQueue)
 	}
 	if t.queuedBytes+bytesOfAllRanks(rows) > t.settings.MaxQueuedBytes {
-		return reject(command.QueueFull, "the queue is full (max_queued_bytes is %d); try again when some jobs have started, or shorten environments and commands", t.settings.MaxQueuedBytes)
+		return reject(command.QueueFull, "the queue is full (max_queued_bytes is %d); try again when some jobs have started, or shorten environments and commands", t.settings.MaxQueuedBytes).
+			with(steps.ShowQueue)
 	}
 	if fresh := t.newSelectors(rows); fresh > 0 && int64(t.sched.Selectors()+fresh) > t.settings.MaxSelectors {
 		return reject(command.TooManySelectors, "the queued jobs already use %d different selectors and lists of devices, which is the limit; use one of them, or try again later", t.settings.MaxSelectors)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -88,7 +89,8 @@ func divides(b *command.AgentRegister, name string) bool {
 // order. isWhole reports whether a name is that of one of the host's undivided devices.
 func (t *txn) checkParts(b *command.AgentRegister, isWhole func(name string) bool) outcome {
 	if len(b.Parts) > 0 && t.meta.Feature < command.LevelParts {
-		return reject(command.FeatureRefused, "parts of GPUs need feature level %d; upgrade all controllers", command.LevelParts)
+		return reject(command.FeatureRefused, "parts of GPUs need feature level %d; upgrade all controllers", command.LevelParts).
+			with(steps.ShowVersions)
 	}
 	var divided []string
 	for rest := b.Parts; len(rest) > 0; {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -202,9 +203,10 @@ func (t *txn) rejectRack(name string) outcome {
 		known = append(known, textfmt.Chars(r.Name, maxRackShown))
 	}
 	if known == nil {
-		return reject(command.NotFound, "no such rack %q: no host has a rack; set rack in agent.yaml, and restart the agent", short(name))
+		return reject(command.NotFound, "no such rack %q: no host has a rack; set rack in agent.yaml, and restart the agent", short(name)).
+			with(steps.ListHosts)
 	}
-	return reject(command.NotFound, "no such rack %q; the racks with hosts are %s; see: rc hosts", short(name), firstNames(known))
+	return reject(command.NotFound, "no such rack %q; the racks with hosts are %s", short(name), firstNames(known)).with(steps.ListHosts)
 }
 
 // Limits on the number of names that a message lists, and on the characters in each rack name.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -80,7 +81,8 @@ func (v *View) LacksSlots(host, instance string) bool {
 func (t *txn) checkSlots(b *command.AgentRegister) outcome {
 	if t.meta.Feature < command.LevelSlots {
 		if len(b.Slots) > 0 {
-			return reject(command.FeatureRefused, "slots need feature level %d; upgrade all controllers", command.LevelSlots)
+			return reject(command.FeatureRefused, "slots need feature level %d; upgrade all controllers", command.LevelSlots).
+				with(steps.ShowVersions)
 		}
 		return outcome{}
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -30,7 +32,7 @@ func (t *txn) checkInside(s *model.JobSpec, identity string) outcome {
 	h := t.jobs.get(s.Hold)
 	switch {
 	case h == nil:
-		return t.notFound("no such hold %s; see: rc ps", model.JobID(s.Hold))
+		return t.notFound("hold", model.JobID(s.Hold), steps.ShowQueue)
 	case h.Kind != model.KindHold && s.Of == 0:
 		return reject(command.BadRequest, "%s is a job, not a hold; to run inside it, name it as a job", h.ID())
 	case h.Hold != 0:
@@ -42,13 +44,15 @@ func (t *txn) checkInside(s *model.JobSpec, identity string) outcome {
 		if advice := OwnerAdvice(h, identity, s.Submitter); advice != "" {
 			next = advice + ", else create your own hold"
 		}
-		return reject(command.NotJobOwner, "%s %s belongs to %s, and only its owner can run jobs inside it%s", h.Kind, h.ID(), h.Submitter, next)
+		return reject(command.NotJobOwner, "%s %s belongs to %s, and only its owner can run jobs inside it%s", h.Kind, h.ID(), h.Submitter, next).
+			with(steps.ShowSelf, steps.ListOwnJobs)
 	case h.State.Terminal():
-		return reject(command.HoldEnded, "%s %s has ended (%s); create a new one", h.Kind, h.ID(), h.State)
+		return reject(command.HoldEnded, "%s %s has ended (%s); create a new one", h.Kind, h.ID(), h.State).with(steps.ShowQueue)
 	case h.KillRequested:
-		return reject(command.HoldEnded, "%s %s is ending (%s); create a new one", h.Kind, h.ID(), h.KillBy)
+		return reject(command.HoldEnded, "%s %s is ending (%s); create a new one", h.Kind, h.ID(), h.KillBy).with(steps.ShowQueue)
 	case h.State == model.JobQueued:
-		return reject(command.HoldWaiting, "%s %s is still queued; wait until it has a device", h.Kind, h.ID())
+		return reject(command.HoldWaiting, "%s %s is still queued; wait until it has a device", h.Kind, h.ID()).
+			with(suggest.RC("Show why it is waiting", "why", h.ID()))
 	}
 	for _, id := range s.PinnedDevices() {
 		if !slices.Contains(h.Devices, id) {
@@ -100,9 +104,11 @@ func (t *txn) checkRoomInside(rows []model.Job) outcome {
 		loads[hold] = l
 		switch {
 		case l.jobs > maxInside:
-			return reject(command.HoldFull, "%[2]s already has %[1]d jobs inside, which is the limit; try again when some have ended", maxInside, model.JobID(hold))
+			return reject(command.HoldFull, "%[2]s already has %[1]d jobs inside, which is the limit; try again when some have ended", maxInside, model.JobID(hold)).
+				with(steps.ShowQueue)
 		case l.bytes > maxInsideBytes:
-			return reject(command.HoldFull, "the jobs inside %s can have at most %d bytes in total; try again when some have ended, or shorten environments and commands", model.JobID(hold), maxInsideBytes)
+			return reject(command.HoldFull, "the jobs inside %s can have at most %d bytes in total; try again when some have ended, or shorten environments and commands", model.JobID(hold), maxInsideBytes).
+				with(steps.ShowQueue)
 		}
 	}
 	return outcome{}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -10,20 +11,26 @@ import (
 // a feature level because the table stores rejection messages.
 const levelResumeAdvice = 6
 
-// againCommand returns the rc command that reruns a job, with --resume if the job should continue
-// from its files.
-func (v *View) againCommand(j *model.Job) string {
-	if v.meta.Feature < levelResumeAdvice || !j.ShouldResume() {
-		return "rc again " + j.ID()
+// againStep returns the step that reruns a job, with --resume if the job should continue from its
+// files. It returns no step if rc again would refuse the job without further options, or would roll
+// back its service.
+func (v *View) againStep(label string, j *model.Job) suggest.Step {
+	hold := v.jobs.get(j.Hold)
+	holdEnded := j.Hold != 0 && (hold == nil || hold.State.Terminal())
+	if holdEnded || j.Serves != nil || j.OwnProgram() || submissionLost(j) {
+		return suggest.Step{}
 	}
-	return "rc again " + j.ID() + " --resume"
+	if v.meta.Feature < levelResumeAdvice || !j.ShouldResume() {
+		return suggest.RC(label, "again", j.ID())
+	}
+	return suggest.RC(label, "again", j.ID(), "--resume")
 }
 
-// againArrayCommand returns the rc command that reruns an array, with --resume if any member should
-// continue from its files.
-func (v *View) againArrayCommand(s *model.ArraySummary, members []*model.Job) string {
+// againArrayStep returns the step that reruns an array, with --resume if any member should continue
+// from its files.
+func (v *View) againArrayStep(label string, s *model.ArraySummary, members []*model.Job) suggest.Step {
 	if v.meta.Feature < levelResumeAdvice || !slices.ContainsFunc(members, (*model.Job).ShouldResume) {
-		return "rc again " + s.ID()
+		return suggest.RC(label, "again", s.ID())
 	}
-	return "rc again " + s.ID() + " --resume"
+	return suggest.RC(label, "again", s.ID(), "--resume")
 }

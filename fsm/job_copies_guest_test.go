@@ -60,8 +60,8 @@ func TestACopyThatCannotBeConfinedIsRejected(t *testing.T) {
 		s.Files = c.awaitsFiles
 		j := l.queued(s)
 		l.ok(&command.GroupSet{Name: "vision", SetHosts: true, Hosts: []string{"box"}, SetGuests: true, NoGuests: true})
-		if r := l.refused(command.HostOfGroup, submit(copyOfJob(j))); !strings.Contains(r.Message, want) {
-			t.Errorf("message %q lacks %q", r.Message, want)
+		if r := l.refused(command.HostOfGroup, submit(copyOfJob(j))); !strings.Contains(r.Explanation().String(), want) {
+			t.Errorf("message %q lacks %q", r.Explanation(), want)
 		}
 	}
 }

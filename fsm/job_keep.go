@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -376,12 +377,13 @@ func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
 			j.ID(), service, model.Seconds(correctionMS/secondMS))
 	}
 	if mostS := t.settings.MaxKeep() / secondMS; j.HeldAfter != 0 && limitS > mostS {
-		again := "rc again " + model.JobID(j.HeldAfter)
+		const label = "Run the job again"
+		again := suggest.RC(label, "again", model.JobID(j.HeldAfter))
 		if failed := t.jobs.get(j.HeldAfter); failed != nil {
-			again = t.againCommand(failed)
+			again = t.againStep(label, failed)
 		}
-		return reject(command.NotExtendable, "devices are kept for at most %s in total (max_keep_ms); %scontinue with %s",
-			model.Seconds(mostS), lessOr(mostS-j.MaxRuntimeS), again)
+		return reject(command.NotExtendable, "devices are kept for at most %s in total (max_keep_ms); %scontinue with a new job",
+			model.Seconds(mostS), lessOr(mostS-j.MaxRuntimeS)).with(again)
 	}
 	l := t.leases.get(j.Lease)
 	if j.EndByMS == 0 || l == nil { // cutLimit caps a queued job at placement

@@ -14,7 +14,10 @@ import (
 // without the unfetched results. Such a job waits like any other that awaits room (see awaitsRoom).
 
 // unfetchedAdvice tells a paused user how to let the jobs start.
-const unfetchedAdvice = "fetch or delete them, see: rc files --unfetched"
+const unfetchedAdvice = "fetch or delete them" + seeUnfetched
+
+// seeUnfetched ends the stored reason of a paused job. A rejection has a step instead.
+const seeUnfetched = ", see: rc files --unfetched"
 
 // pausedUsers returns the users whose jobs the scheduler keeps off a device.
 func (v *View) pausedUsers(d *model.Device) []string {

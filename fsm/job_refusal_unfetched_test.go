@@ -134,7 +134,7 @@ func TestANoWaitJobOfAPausedUserSaysWhatToFetch(t *testing.T) {
 	s.NoWait = true
 	for _, paused := range []bool{true, false} {
 		r := l.one(submit(s))
-		for _, text := range []string{r.Message, r.Jobs[0].EndReason} {
+		for _, text := range []string{r.Explanation().String(), r.Jobs[0].EndReason} {
 			if r.Code != command.NotPlaced || r.UserPaused != paused || strings.Contains(text, "rc files --unfetched") != paused {
 				t.Errorf("got %q with UserPaused %t, want %t", text, r.UserPaused, paused)
 			}

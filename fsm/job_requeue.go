@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"rcd/fsm/command"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -48,11 +49,13 @@ func (t *txn) checkRequeueKind(j *model.Job) outcome {
 	case j.Kind == model.KindCopy:
 		return reject(command.NotRequeueable, "%s copies files, and only jobs can be requeued; kill it and copy again", j.ID())
 	case j.Serves != nil:
-		return reject(command.NotRequeueable, "job %s belongs to a service, whose starts are new jobs; use rc service stop %s, then rc service start %[2]s", j.ID(), j.Serves.Service)
+		return reject(command.NotRequeueable, "job %s belongs to a service, whose starts are new jobs", j.ID()).
+			with(suggest.RC("Stop the service", "service", "stop", j.Serves.Service), suggest.RC("Then start it", "service", "start", j.Serves.Service))
 	case j.State.Terminal():
-		return reject(command.NotRequeueable, "job %s has already ended (%s); to run it as a new job, use: %s", j.ID(), j.State, t.againCommand(j))
+		return reject(command.NotRequeueable, "job %s has already ended (%s)", j.ID(), j.State).with(t.againStep("Run it as a new job", j))
 	case j.Hold != 0:
-		return reject(command.NotRequeueable, "job %s runs inside %s and has no place in the queue; kill it and use: rc again %[1]s", j.ID(), model.JobID(j.Hold))
+		return reject(command.NotRequeueable, "job %s runs inside %s and has no place in the queue; kill it", j.ID(), model.JobID(j.Hold)).
+			with(t.againStep("Then run it as a new job", j))
 	}
 	return outcome{}
 }
@@ -62,21 +65,24 @@ func (t *txn) checkRequeue(j *model.Job) outcome { return t.checkRequeueOf(j, t.
 
 // checkRequeueOf is the part of checkRequeue that needs no transaction.
 func (v *View) checkRequeueOf(j *model.Job, endedElsewhere bool) outcome {
-	again := v.againCommand(j)
-	instead := "let it finish, or kill it and use: " + again
+	again := v.againStep("Then run it as a new job", j)
+	const instead = "let it finish, or kill it"
 	switch {
 	case pastRequeue(j):
-		return reject(command.NotRequeueable, "job %s is ending (%s); when it has ended, use: %s", j.ID(), j.KillBy, again)
+		return reject(command.NotRequeueable, "job %s is ending (%s); wait until it has ended", j.ID(), j.KillBy).with(again)
 	case submissionLost(j):
 		return reject(command.NotRequeueable, "job %s cannot start again, because %s; let it finish, or kill it and submit it again", j.ID(), lostSubmission)
 	case j.Stdio != model.StdioLogs:
-		return reject(command.NotRequeueable, "job %s has a terminal or reads stdin, and its input cannot be repeated; %s", j.ID(), instead)
+		return reject(command.NotRequeueable, "job %s has a terminal or reads stdin, and its input cannot be repeated; %s", j.ID(), instead).
+			with(again)
 	case j.Requeues >= model.MaxRequeues:
-		return reject(command.NotRequeueable, "job %s was requeued %d times, which is the limit; %s", j.ID(), model.MaxRequeues, instead)
+		return reject(command.NotRequeueable, "job %s was requeued %d times, which is the limit; %s", j.ID(), model.MaxRequeues, instead).
+			with(again)
 	case endedElsewhere:
-		return reject(command.NotRequeueable, "job %s has already ended on another host; %s", j.ID(), instead)
+		return reject(command.NotRequeueable, "job %s has already ended on another host; %s", j.ID(), instead).with(again)
 	case j.Template != nil && startsNoMore(v.Array(j.Array)):
-		return reject(command.NotRequeueable, "job %s would be cancelled, because array %s starts no more jobs; %s", j.ID(), model.ArrayID(j.Array), instead)
+		return reject(command.NotRequeueable, "job %s would be cancelled, because array %s starts no more jobs; %s", j.ID(), model.ArrayID(j.Array), instead).
+			with(again)
 	}
 	for _, each := range v.Ranks(j) {
 		if pastRequeue(each) || !each.State.Active() {
@@ -84,7 +90,8 @@ func (v *View) checkRequeueOf(j *model.Job, endedElsewhere bool) outcome {
 		}
 		// An older agent would kill the job without its grace signal, and keep no files for the next attempt.
 		if !scheduler.Supports(v.mustDevice(each.Devices[0]), &model.JobSpec{Requeue: true}) {
-			return reject(command.NotRequeueable, "job %s runs on host %s, whose version of rcd cannot requeue it; upgrade the host, or kill the job and use: %s", j.ID(), each.Host, again)
+			return reject(command.NotRequeueable, "job %s runs on host %s, whose version of rcd cannot requeue it; upgrade the host, or kill the job", j.ID(), each.Host).
+				with(again)
 		}
 	}
 	return outcome{}

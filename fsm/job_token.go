@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -78,13 +79,13 @@ func (t *txn) commandEnqueue(b *command.JobEnqueue) outcome {
 	c, runs := t.JobCaller(*b.FromJob)
 	switch {
 	case !runs:
-		return attemptEnded(command.HoldEnded, *b.FromJob)
+		return attemptEnded(command.HoldEnded, *b.FromJob).with(steps.ShowQueue)
 	case len(b.Jobs) != 1 || b.HasTemplate():
-		return reject(command.NotJobOwner, "the token of a job starts one command at a time; submit each separately")
+		return reject(command.NotJobOwner, "the token of a job starts one command at a time; submit each separately").with(steps.ShowSelf)
 	}
 	s := &b.Jobs[0] // fields may be reassigned, but the journal shares their slices and maps
 	if err := s.CheckCommandOfJob(); err != nil {
-		return reject(command.NotJobOwner, "%s", err)
+		return reject(command.NotJobOwner, "%s", err).with(steps.ShowSelf)
 	}
 	in, a := t.commandTarget(c, s)
 	if a.Code != command.OK {
@@ -117,7 +118,8 @@ func (t *txn) commandTarget(c JobCaller, s *model.JobSpec) (*model.Job, outcome)
 	if j := t.jobs.get(named); j != nil && c.Is(j) {
 		return j, outcome{}
 	}
-	return nil, reject(command.NotJobOwner, "the token of job %s cannot start commands in %s; use rc exec %[1]s, or a login", c.For.ID(), model.JobID(named))
+	return nil, reject(command.NotJobOwner, "the token of job %s cannot start commands in %s; use rc exec %[1]s, or a login", c.For.ID(), model.JobID(named)).
+		with(steps.ShowSelf)
 }
 
 // confineContainer rejects a command whose image or mounts differ from j's. A working directory on
@@ -125,13 +127,15 @@ func (t *txn) commandTarget(c JobCaller, s *model.JobSpec) (*model.Job, outcome)
 func confineContainer(s *model.JobSpec, j *model.Job) outcome {
 	switch {
 	case s.Image != "" && s.Image != j.Image, len(s.Mounts) > 0 && !slices.Equal(s.Mounts, j.Mounts):
-		return reject(command.NotJobOwner, "a command that job %s starts has its image and its mounts; omit both, or use a login", j.ID())
+		return reject(command.NotJobOwner, "a command that job %s starts has its image and its mounts; omit both, or use a login", j.ID()).
+			with(steps.ShowSelf)
 	case j.Image == "":
 		return outcome{}
 	case s.Cwd == j.Cwd:
 		s.Cwd = ""
 	case s.Cwd != "" && !model.InImage(s.Cwd):
-		return reject(command.NotJobOwner, "job %s runs in a container, and another working directory would be another mount; omit it, and use cd in the command", j.ID())
+		return reject(command.NotJobOwner, "job %s runs in a container, and another working directory would be another mount; omit it, and use cd in the command", j.ID()).
+			with(steps.ShowSelf)
 	}
 	s.Image, s.Mounts, s.ClientCwd = "", nil, j.ClientCwd
 	return outcome{}
@@ -141,11 +145,12 @@ func confineContainer(s *model.JobSpec, j *model.Job) outcome {
 // same hold, but uses j's devices, limits, directory and container.
 func runBeside(s *model.JobSpec, j *model.Job) outcome {
 	if j.KillRequested {
-		return reject(command.HoldEnded, "job %s is ending (%s); start the command in another job", j.ID(), j.KillBy)
+		return reject(command.HoldEnded, "job %s is ending (%s); start the command in another job", j.ID(), j.KillBy).with(steps.ShowQueue)
 	}
 	for _, id := range s.PinnedDevices() {
 		if !slices.Contains(j.Devices, id) {
-			return reject(command.NotJobOwner, "%q is not a device of job %s, which has %s; name one of these", short(id), j.ID(), j.Device())
+			return reject(command.NotJobOwner, "%q is not a device of job %s, which has %s; name one of these", short(id), j.ID(), j.Device()).
+				with(steps.ShowSelf)
 		}
 	}
 	s.Hold, s.Of, s.Pinned = j.Hold, j.Of, cmp.Or(s.Pinned, j.Device())

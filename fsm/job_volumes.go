@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -22,7 +24,7 @@ func checkVolumeHost(host string, s *model.JobSpec) outcome {
 	for _, v := range s.Volumes {
 		if !v.IsOn(host) {
 			return reject(command.NoMatchingDevice, "volume %q is on %s, not on %s; use a device there, or move the volume with rc volume move",
-				short(v.Path), hostList(v.Hosts), host)
+				short(v.Path), hostList(v.Hosts), host).with(steps.ListDevices)
 		}
 	}
 	return outcome{}
@@ -44,7 +46,8 @@ func (t *txn) blameVolumes(s *model.JobSpec, rejection outcome) outcome {
 	switch {
 	case !restricted:
 	case !slices.ContainsFunc(hosts, isRegistered):
-		rejection.Message = fmt.Sprintf("the job's volumes are on %s, but the cluster has no such host; correct the volumes in .rc.yaml or --volume; see: rc devices", hostList(hosts))
+		rejection.Message = fmt.Sprintf("the job's volumes are on %s, but the cluster has no such host; correct the volumes in .rc.yaml or --volume", hostList(hosts))
+		rejection.Steps = []suggest.Step{steps.ListHosts}
 	case s.Hosts > 1 && t.meta.Feature >= levelMultiNodeAdvice:
 		rejection.Message = multiNodeAdvice(s, hosts)
 	default:

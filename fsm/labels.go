@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -22,7 +23,8 @@ func (t *txn) labelsReplace(b *command.LabelsReplace) outcome {
 	for i := range b.Sets {
 		set := &b.Sets[i]
 		if t.deviceOf(b.Host, set.Name) == nil {
-			return reject(command.DeviceNotFound, "host %q has not registered device %q; register it first", b.Host, short(set.Name))
+			return reject(command.DeviceNotFound, "host %q has not registered device %q; register it first", b.Host, short(set.Name)).
+				with(steps.ListDevices)
 		}
 		if a := t.checkLabels(set.Name, set.Labels, t.labelsKept(b.Host, set.Name, b.Source)); a.Code != command.OK {
 			return a

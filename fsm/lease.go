@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
@@ -29,7 +30,7 @@ func (t *txn) leaseRelease(b *command.LeaseRelease) outcome {
 		return t.killJob(j, killReason("released", j, b.By, b.Admin), model.KillRelease, b.Detached)
 	}
 	if !b.Admin {
-		return reject(command.NotJobOwner, "only an administrator can use force; release it without")
+		return reject(command.NotJobOwner, "only an administrator can use force; release it without").with(steps.ShowSelf)
 	}
 	if !b.Detached || !t.outOfReach(j.Host) {
 		return reject(command.NotReleasable, "the host of %s is in contact, or has not been silent for long enough; release it without force", j.ID())
@@ -49,7 +50,8 @@ func (t *txn) releaseRest(j *model.Job, b *command.LeaseRelease) outcome {
 	case !b.Force:
 		return reject(command.NotReleasable, "%s %s has ended (%s), and the jobs inside (%s) are ending; wait for them or, if the host is down, have an administrator release %s with force", j.Kind, j.ID(), j.State, jobList(left), j.ID())
 	case !b.Admin:
-		return reject(command.NotJobOwner, "only an administrator can use force; the jobs inside %s are already ending", j.ID())
+		return reject(command.NotJobOwner, "only an administrator can use force; the jobs inside %s are already ending", j.ID()).
+			with(steps.ShowSelf)
 	case !b.Detached || !t.outOfReach(j.Host):
 		return reject(command.NotReleasable, "the host of %s is in contact, or has not been silent for long enough, and the jobs inside (%s) are ending; wait for them", j.ID(), jobList(left))
 	}
@@ -78,10 +80,10 @@ func jobList(rows []*model.Job) string {
 func (t *txn) owned(number uint64, by, identity string, admin bool) (*model.Job, outcome) {
 	j := t.jobs.get(number)
 	if j == nil {
-		return nil, t.notFound("no such job %s; see: rc jobs", model.JobID(number))
+		return nil, t.notFound("job", model.JobID(number), steps.ListJobs)
 	}
 	if !admin && !j.OwnedBy(identity, by) {
-		return nil, reject(command.NotJobOwner, "%s", NotOwnerAs(j, identity, by))
+		return nil, reject(command.NotJobOwner, "%s", NotOwnerAs(j, identity, by)).with(steps.ShowSelf, steps.ListOwnJobs)
 	}
 	if badName(by) { // it is stored in the row
 		return nil, reject(command.BadRequest, submitterTooLong)

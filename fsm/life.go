@@ -7,6 +7,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/defect"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -371,7 +372,8 @@ func (t *txn) jobKill(b *command.JobKill) outcome {
 		return reject(command.NotCancellable, "%s %s has ended (%s), and the jobs inside (%s) are ending; wait for them", j.Kind, j.ID(), j.State, jobList(left))
 	}
 	if j.State.Terminal() && j.Serves != nil {
-		return reject(command.NotCancellable, "job %s has already ended (%s); to stop its service, use: rc service stop %s", j.ID(), j.State, j.Serves.Service)
+		return reject(command.NotCancellable, "job %s has already ended (%s)", j.ID(), j.State).
+			with(suggest.RC("Stop its service", "service", "stop", j.Serves.Service))
 	}
 	if j.State.Terminal() {
 		return reject(command.NotCancellable, "job %s has already ended (%s)", j.ID(), j.State)

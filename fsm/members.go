@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -20,7 +21,8 @@ func (t *txn) memberPut(b *command.MemberPut) outcome {
 		return reject(command.BadRequest, "a controller requires an ID, a feature level of at least 1 and names of at most %d bytes", maxMemberText)
 	}
 	if b.Supports < t.meta.Feature {
-		return reject(command.FeatureRefused, "the cluster uses feature level %d and controller %s supports %d; upgrade it", t.meta.Feature, b.ID, b.Supports)
+		return reject(command.FeatureRefused, "the cluster uses feature level %d and controller %s supports %d; upgrade it", t.meta.Feature, b.ID, b.Supports).
+			with(steps.ShowVersions)
 	}
 	row := model.Member{ID: b.ID, Incarnation: b.Incarnation, Supports: b.Supports, Build: b.Build, SinceMS: t.NowMS()}
 	switch old := t.members.get(b.ID); {
@@ -36,7 +38,7 @@ func (t *txn) memberPut(b *command.MemberPut) outcome {
 
 func (t *txn) memberRemove(b *command.MemberRemove) outcome {
 	if t.members.remove(b.ID) == nil && !b.Removed {
-		return reject(command.NotFound, "no such controller %q; see: rc raft peers", short(b.ID))
+		return reject(command.NotFound, "no such controller %q", short(b.ID)).with(steps.ShowPeers)
 	}
 	t.emit(command.Event{Kind: command.EventMembers, Reason: b.ID})
 	return outcome{}
@@ -48,18 +50,20 @@ func (t *txn) memberRemove(b *command.MemberRemove) outcome {
 func (t *txn) featureRaise(b *command.FeatureRaise) outcome {
 	switch {
 	case b.Level <= t.meta.Feature:
-		return reject(command.FeatureRefused, "the cluster already uses feature level %d", t.meta.Feature)
+		return reject(command.FeatureRefused, "the cluster already uses feature level %d", t.meta.Feature).with(steps.ShowVersions)
 	case t.members.len() == 0:
-		return reject(command.FeatureRefused, "no controller has reported its feature level yet; try again later")
+		return reject(command.FeatureRefused, "no controller has reported its feature level yet; try again later").with(steps.ShowVersions)
 	}
 	for _, id := range b.Members {
 		if t.members.get(id) == nil {
-			return reject(command.FeatureRefused, "controller %s has not reported its feature level; start, upgrade or remove it", short(id))
+			return reject(command.FeatureRefused, "controller %s has not reported its feature level; start, upgrade or remove it", short(id)).
+				with(steps.ShowVersions)
 		}
 	}
 	for _, m := range t.members.scan {
 		if m.Supports < b.Level {
-			return reject(command.FeatureRefused, "controller %s supports feature level %d, not %d; upgrade or remove it first", m.ID, m.Supports, b.Level)
+			return reject(command.FeatureRefused, "controller %s supports feature level %d, not %d; upgrade or remove it first", m.ID, m.Supports, b.Level).
+				with(steps.ShowVersions)
 		}
 	}
 	if b.Level > t.knows {

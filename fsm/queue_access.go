@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
@@ -45,14 +47,15 @@ func (t *txn) checkAccess(s *model.JobSpec, identity string) outcome {
 	r := t.reachOf(j, hosts, own)
 	switch {
 	case r.usable < hosts && r.foreign != "":
-		return reject(command.HostOfGroup, "%s", t.foreignMessage(j, r))
+		text, next := t.foreignMessage(j, r)
+		return reject(command.HostOfGroup, "%s", text).with(next)
 	case r.own < own:
 		next := "request fewer, or ask an administrator to raise the limit"
 		if couldBePreemptible(s) {
 			next = "request fewer, or add --preemptible, because preemptible jobs do not count toward the limit"
 		}
-		return reject(command.AboveMax, "the %s needs %s on common hosts, but %s's hard limit is %d; %s; see: rc quota",
-			s.Kind, textfmt.Count((hosts-r.own)*perHost, "device"), short(s.Submitter), most, next)
+		return reject(command.AboveMax, "the %s needs %s on common hosts, but %s's hard limit is %d; %s",
+			s.Kind, textfmt.Count((hosts-r.own)*perHost, "device"), short(s.Submitter), most, next).with(steps.ListQuotas)
 	}
 	return outcome{}
 }
@@ -92,7 +95,7 @@ func (t *txn) suitableHosts(s *model.JobSpec) iter.Seq[string] {
 }
 
 // foreignMessage returns why a job has too few hosts, and what its owner can do.
-func (v *View) foreignMessage(j *model.Job, r reach) string {
+func (v *View) foreignMessage(j *model.Job, r reach) (string, suggest.Step) {
 	g := v.GroupOf(r.foreign)
 	text := fmt.Sprintf("host %s belongs to group %s", r.foreign, g.Name)
 	switch {
@@ -102,18 +105,18 @@ func (v *View) foreignMessage(j *model.Job, r reach) string {
 	default:
 		text = "all matching hosts belong to other groups; " + text
 	}
-	const join = "ask an administrator to add you to the group; see: rc group"
+	const join = "ask an administrator to add you to the group"
 	switch {
 	case g.Has(j.Submitter):
-		return text + "; " + j.Submitter + " is a member, but this token does not prove that you are " + j.Submitter + "; log in with your own token; see: rc login --help"
+		return text + "; " + j.Submitter + " is a member, but this token does not prove that you are " + j.Submitter + "; log in with your own token", steps.ShowLogin
 	case g.NoGuests:
-		return text + ", which does not allow guests, even with --preemptible; " + join
+		return text + ", which does not allow guests, even with --preemptible; " + join, steps.ListGroups
 	case r.usable+r.lent < int(j.Hosts):
-		return text + ", and too few hosts allow guests, even with --preemptible; " + join
+		return text + ", and too few hosts allow guests, even with --preemptible; " + join, steps.ListGroups
 	case j.Kind == model.KindHold || j.Serves != nil || j.KeepS != 0:
-		return text + ", whose guests can run jobs with --preemptible but cannot use holds, services or --keep; " + join
+		return text + ", whose guests can run jobs with --preemptible but cannot use holds, services or --keep; " + join, steps.ListGroups
 	}
-	return text + "; add --preemptible to run there as a guest, or " + join
+	return text + "; add --preemptible to run there as a guest, or " + join, steps.ListGroups
 }
 
 // couldBePreemptible reports whether the job's other options are compatible with --preemptible.
@@ -151,8 +154,8 @@ func (t *txn) checkForeignExtension(j *model.Job) outcome {
 	}
 	for _, each := range t.Ranks(j) {
 		if each.State.Active() && t.accessOf(each, each.Host) == model.AccessNone {
-			return reject(command.NotExtendable, "%s, so %s %s cannot be extended; let it finish, or ask an administrator to add its owner to the group; see: rc group",
-				t.ownedText(each.Host), j.Kind, j.ID())
+			return reject(command.NotExtendable, "%s, so %s %s cannot be extended; let it finish, or ask an administrator to add its owner to the group",
+				t.ownedText(each.Host), j.Kind, j.ID()).with(steps.ListGroups)
 		}
 	}
 	return outcome{}

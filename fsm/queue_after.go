@@ -10,6 +10,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/defect"
 	"rcd/internal/sorted"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -104,10 +105,15 @@ func failureOf(j *model.Job) string {
 // ResolveAfter normalizes dependencies for storage: sorted, deduplicated, and referring to
 // multi-node jobs by rank 0. It returns a rejection if a dependency is invalid.
 func (v *View) ResolveAfter(after []model.Dependency) ([]model.Dependency, command.Result) {
+	resolved, a := v.resolveAfter(after)
+	return resolved, a.Result
+}
+
+func (v *View) resolveAfter(after []model.Dependency) ([]model.Dependency, outcome) {
 	after = slices.Clone(after)
 	for i, d := range after {
 		if a := v.checkParent(d); a.Code != command.OK {
-			return nil, a.Result
+			return nil, a
 		}
 		if !d.Array {
 			after[i].Job = v.Ranks(v.jobs.get(d.Job))[0].Number
@@ -115,7 +121,7 @@ func (v *View) ResolveAfter(after []model.Dependency) ([]model.Dependency, comma
 	}
 	slices.SortFunc(after, compareParents)
 	// For a repeated parent, the stricter condition sorts first and is the one retained.
-	return slices.CompactFunc(after, func(a, b model.Dependency) bool { return parentKey(a) == parentKey(b) }), command.Result{}
+	return slices.CompactFunc(after, func(a, b model.Dependency) bool { return parentKey(a) == parentKey(b) }), outcome{}
 }
 
 func compareParents(a, b model.Dependency) int {
@@ -137,13 +143,14 @@ func (v *View) checkParent(d model.Dependency) outcome {
 	switch {
 	case d.Array && v.Array(d.Job) != nil:
 	case d.Array && j != nil && !j.InArray():
-		return reject(command.NotFound, "cannot wait for %s: no such array; for the job, use %s", d.ID(), j.ID())
+		return reject(command.NotFound, "cannot wait for %s: no such array; for the job, use %s", d.ID(), j.ID()).with(steps.ShowJob(j.ID()))
 	case d.Array && j != nil && j.Array != j.Number:
-		return reject(command.NotFound, "cannot wait for %s: no such array; %s is a job of %s", d.ID(), j.ID(), model.ArrayID(j.Array))
+		return reject(command.NotFound, "cannot wait for %s: no such array; %s is a job of %s", d.ID(), j.ID(), model.ArrayID(j.Array)).
+			with(steps.ListMembers(model.ArrayID(j.Array)))
 	case d.Job > v.meta.LastJob || d.Job == 0:
-		return reject(command.NotFound, "cannot wait for %s: no such job or array; see: rc jobs", d.ID())
+		return missingParent(d, "no such job or array", "; see: rc jobs")
 	case d.Array || j == nil || len(v.Ranks(j)) < int(j.Hosts):
-		return reject(command.NotFound, "cannot wait for %s: it has left the history, so its result is not known; omit it, or see: rc jobs", d.ID())
+		return missingParent(d, "it has left the history, so its result is not known; omit it", ", or see: rc jobs")
 	case j.Kind == model.KindCopy:
 		return reject(command.BadRequest, "cannot wait for %s, which is a copy of files; name a job or an array", d.ID())
 	case j.Kind == model.KindHold && !d.Any:
@@ -152,15 +159,23 @@ func (v *View) checkParent(d model.Dependency) outcome {
 	return outcome{}
 }
 
+// missingParent rejects a dependency that has no row. A service that cannot restart stores the
+// rejection, followed by storedAdvice, so replaying a Raft log needs both texts unchanged.
+func missingParent(d model.Dependency, cause, storedAdvice string) outcome {
+	a := reject(command.NotFound, "cannot wait for %s: %s", d.ID(), cause).with(steps.ListJobs)
+	a.reason = a.Message + storedAdvice
+	return a
+}
+
 // acceptAfter replaces the dependencies of a submitted job by their stored form, or rejects them.
 // If a parent has already failed, the job is cancelled after the command.
 func (t *txn) acceptAfter(s *model.JobSpec) outcome {
 	if len(s.After) == 0 {
 		return outcome{}
 	}
-	after, rejection := t.ResolveAfter(s.After)
+	after, rejection := t.resolveAfter(s.After)
 	if rejection.Code != command.OK {
-		return outcome{Result: rejection}
+		return rejection
 	}
 	s.After = after
 	for _, d := range after {

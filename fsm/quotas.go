@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -23,9 +24,9 @@ func (t *txn) quotaSet(b *command.QuotaSet) outcome {
 	case q.User == "" || badName(q.User):
 		return reject(command.BadRequest, "the user of a quota needs 1 to %d bytes without control characters; use * for all users without a quota of their own", model.MaxNameBytes)
 	case q == was && b.MaxOff && b.KeepDevices:
-		return reject(command.NotFound, "user %q has no hard limit; see: rc quota", short(q.User))
+		return reject(command.NotFound, "user %q has no hard limit", short(q.User)).with(steps.ListQuotas)
 	case q == was && (b.Off || old == nil) && !b.SetMax:
-		return reject(command.NotFound, "user %q has no quota; see: rc quota", short(q.User))
+		return reject(command.NotFound, "user %q has no quota", short(q.User)).with(steps.ListQuotas)
 	case q == none:
 		t.quotas.remove(q.User)
 	case q.Devices < 0 || q.Devices > maxQuotaDevices:

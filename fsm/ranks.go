@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -133,14 +134,16 @@ func (t *txn) checkSet(s *model.JobSpec) outcome {
 	case enough >= hosts:
 	case withSlices >= hosts:
 		return reject(command.NoMatchingDevice, "too few whole GPUs match %q (the most on one host is %d), and programs cannot connect MIG slices; request fewer, or select slices with mig=on",
-			short(cmp.Or(model.WithoutProtocol(s.Selector), anyGPU)), most)
+			short(cmp.Or(model.WithoutProtocol(s.Selector), anyGPU)), most).with(steps.ListDevices)
 	case enough > 0:
 		return reject(command.NoMatchingDevice, "the job needs %s with %s, and the cluster has %d; request fewer hosts or devices",
-			textfmt.Count(hosts, "host"), requestedOfHost(s), enough)
+			textfmt.Count(hosts, "host"), requestedOfHost(s), enough).with(steps.ListDevices)
 	case s.Kind == model.KindHold:
-		return reject(command.NoMatchingDevice, "no host has %s; the most on one host is %d; request fewer", requestedOfHost(s), most)
+		return reject(command.NoMatchingDevice, "no host has %s; the most on one host is %d; request fewer", requestedOfHost(s), most).
+			with(steps.ListDevices)
 	default:
-		return reject(command.NoMatchingDevice, "no host has %s; the most on one host is %d; request fewer, or use several hosts", requestedOfHost(s), most)
+		return reject(command.NoMatchingDevice, "no host has %s; the most on one host is %d; request fewer, or use several hosts", requestedOfHost(s), most).
+			with(steps.ListDevices)
 	}
 	return outcome{}
 }

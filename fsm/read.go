@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -75,33 +77,33 @@ func (v *View) ResolveJob(idOrPrefix string) (*model.Job, error) {
 	return nil, ErrNotFound
 }
 
-// GoneText returns the message for the ID of a job or an array that has left the history. It returns ""
-// if the number is in use, or was never issued.
-func (v *View) GoneText(id string) string {
+// GoneMessage returns the message for the ID of a job or an array that has left the history. It is
+// zero if the number is in use, or was never issued.
+func (v *View) GoneMessage(id string) suggest.Message {
 	number, isArray := model.ParseArrayID(id)
 	if !isArray {
 		number, _ = model.ParseJobID(id)
 	}
 	switch {
 	case number == 0 || number > v.meta.LastJob || v.jobs.get(number) != nil:
-		return ""
+		return suggest.Message{}
 	case isArray && v.Array(number) != nil:
-		return ""
+		return suggest.Message{}
 	case number <= v.meta.LostJob: // see replaceLost
-		return id + " has left the history, or was lost or skipped when the cluster was restored; see: rc jobs"
+		return suggest.Text(id + " has left the history, or was lost or skipped when the cluster was restored").With(steps.ListJobs)
 	case isArray:
-		return id + " has left the history, or was no array; see: rc jobs"
+		return suggest.Text(id + " has left the history, or was no array").With(steps.ListJobs)
 	}
-	return id + " has ended and has left the history; see: rc why " + id
+	return suggest.Text(id + " has ended and has left the history").With(suggest.RC("Show what happened to it", "why", id))
 }
 
-// notFound rejects the ID of a job or an array without a row. unknown is the message for one that never
-// existed, with %s for the ID.
-func (v *View) notFound(unknown, id string) outcome {
-	if text := v.GoneText(id); text != "" {
-		return reject(command.NotFound, "%s", text)
+// notFound rejects the ID of a job or an array without a row. kind is "job", "hold" or "array", and
+// list is the step for an ID that never existed.
+func (v *View) notFound(kind, id string, list suggest.Step) outcome {
+	if gone := v.GoneMessage(id); !gone.IsZero() {
+		return reject(command.NotFound, "%s", gone.Text).with(gone.Steps...)
 	}
-	return reject(command.NotFound, unknown, id)
+	return reject(command.NotFound, "no such %s %s", kind, id).with(list)
 }
 
 // Device returns the device with this ID, or nil.

@@ -8,6 +8,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/defect"
 	"rcd/internal/sorted"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -82,7 +83,7 @@ func (t *txn) once(c command.Command, run func() outcome) outcome {
 			holders = whose(t.held.largest(heldRequests), "submit")
 		}
 		return reject(command.QueueFull, "too many requests in the last %dm (max_requests is %d)%s; submit again later, or have an administrator raise max_requests",
-			t.settings.RequestMinAgeMS/minuteMS, t.settings.MaxRequests, holders)
+			t.settings.RequestMinAgeMS/minuteMS, t.settings.MaxRequests, holders).with(steps.ShowQueue)
 	default:
 		a = run()
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"rcd/fsm/command"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -15,7 +16,8 @@ const digestLength = 64
 // resultsFetched records a download of a finished job's results.
 func (t *txn) resultsFetched(b *command.ResultsFetched) outcome {
 	if !b.Download.IsValid() || len(b.Digest) != digestLength {
-		return reject(command.BadRequest, "the report of the download is invalid; download the results with: rc fetch %s", model.JobID(b.Job))
+		return reject(command.BadRequest, "the report of the download is invalid").
+			with(suggest.RC("Download the results", "fetch", model.JobID(b.Job)))
 	}
 	j := t.jobs.get(b.Job)
 	if j == nil || !j.State.Terminal() || j.Work == nil || j.Work.Run.IsZero() {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -130,7 +132,8 @@ func (t *txn) resolveResume(number *uint64) outcome {
 		return reject(command.SourceGone, "cannot resume %s: its results are not in the history; run it without --resume", model.JobID(*number))
 	}
 	if slices.ContainsFunc(t.Ranks(j), func(each *model.Job) bool { return !each.State.Terminal() }) {
-		return reject(command.BadRequest, "job %s has not ended; wait for it, or let it start again with its results: rc requeue %[1]s", j.ID())
+		return reject(command.BadRequest, "job %s has not ended; wait for it", j.ID()).
+			with(suggest.RC("Or let it start again with its results", "requeue", j.ID()))
 	}
 	*number = j.FirstRank()
 	return outcome{}
@@ -211,7 +214,8 @@ func withSources(after, from []model.Dependency) []model.Dependency {
 func checkSource(j *model.Job, identity, submitter string) outcome {
 	switch {
 	case !j.OwnedBy(identity, submitter):
-		return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can use its results%s", j.ID(), j.Submitter, OwnerAdvice(j, identity, submitter))
+		return reject(command.NotJobOwner, "job %s belongs to %s, and only its owner can use its results%s", j.ID(), j.Submitter, OwnerAdvice(j, identity, submitter)).
+			with(steps.ShowSelf, steps.ListOwnJobs)
 	case j.Kind != model.KindJob || !j.HasDirectory():
 		return reject(command.NoResults, "%s %s has no directory of its own, so it has no results; submit it with --sync or --results, or wait for it with --after", j.Kind, j.ID())
 	case j.NoResults:

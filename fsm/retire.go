@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -13,7 +14,7 @@ func (t *txn) deviceFault(b *command.DeviceFault) outcome {
 	fault := model.Fault{Detail: b.Detail, VerifyFailed: b.VerifyFailed, Check: b.Check, Cause: b.Cause}
 	devices := t.deviceOrParts(b.Device)
 	if len(devices) == 0 || devices[0].ID != b.Device && !concernsGPU(fault) {
-		return reject(command.DeviceNotFound, "no such device %q; see: rc devices", short(b.Device))
+		return reject(command.DeviceNotFound, "no such device %q", short(b.Device)).with(steps.ListDevices)
 	}
 	d := devices[0]
 	if b.Instance != "" {
@@ -56,14 +57,14 @@ func (t *txn) deviceRetire(b *command.DeviceRetire) outcome {
 	}
 	devices := t.deviceOrParts(b.Device)
 	if len(devices) == 0 {
-		return reject(command.DeviceNotFound, "no such device %q; see: rc devices", short(b.Device))
+		return reject(command.DeviceNotFound, "no such device %q", short(b.Device)).with(steps.ListDevices)
 	}
 	d := devices[0]
 	if d.IsSlot() {
 		return reject(command.BadRequest, "%s is a slot; lower cpu_slots in agent.yaml of its host, or retire the host", d.ID)
 	}
 	if i := slices.IndexFunc(devices, func(each *model.Device) bool { return each.Lease != 0 }); i >= 0 {
-		return reject(command.DeviceBusy, "%s", t.inUseMessage(devices[i]))
+		return reject(command.DeviceBusy, "%s", t.inUseMessage(devices[i])).with(steps.ShowQueue)
 	}
 	for _, each := range devices {
 		t.retire(each)
@@ -82,14 +83,16 @@ func (t *txn) deviceRetire(b *command.DeviceRetire) outcome {
 func (t *txn) retireHost(host string) outcome {
 	a := t.agents.get(host)
 	if a == nil {
-		return reject(command.NotFound, "no such host %q; see: rc devices", short(host))
+		return reject(command.NotFound, "no such host %q", short(host)).with(steps.ListHosts)
 	}
 	if !a.Silent {
-		return reject(command.DeviceBusy, "the agent of %q is in contact and would register its devices again; stop it, and try again a few seconds later", host)
+		return reject(command.DeviceBusy, "the agent of %q is in contact and would register its devices again; stop it, and try again a few seconds later", host).
+			with(steps.ListHosts)
 	}
 	leases := t.LeasesOn(host)
 	if len(leases) > 0 && !t.outOfReach(host) {
-		return reject(command.DeviceBusy, "jobs may still run on %q, which has not been silent for %s; try again later", host, model.Seconds(t.settings.HoldoffMS/secondMS))
+		return reject(command.DeviceBusy, "jobs may still run on %q, which has not been silent for %s; try again later", host, model.Seconds(t.settings.HoldoffMS/secondMS)).
+			with(steps.ShowQueue)
 	}
 	t.loseAll(leases)
 	t.retryAll() // so that those pinned to its devices end

@@ -5,6 +5,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/sorted"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -60,7 +61,8 @@ func (v *View) checkServiceOwner(old, s *model.Service) outcome {
 		if old.OwnedBy(s.Identity, s.Spec.Submitter) {
 			return outcome{}
 		}
-		return reject(command.NotJobOwner, "%s; choose another name", ownerText(old, s.Identity, s.Spec.Submitter))
+		return reject(command.NotJobOwner, "%s; choose another name", ownerText(old, s.Identity, s.Spec.Submitter)).
+			with(steps.ShowSelf, steps.ListServices)
 	}
 	own := 0
 	for _, other := range v.services.scan {
@@ -70,9 +72,11 @@ func (v *View) checkServiceOwner(old, s *model.Service) outcome {
 	}
 	switch {
 	case own >= model.MaxServicesOfUser:
-		return reject(command.LimitExceeded, "you have %d services, which is the limit; remove one with: rc service rm NAME", own)
+		return reject(command.LimitExceeded, "you have %d services, which is the limit; remove one with: rc service rm NAME", own).
+			with(steps.ListServices)
 	case v.services.len() >= model.MaxServices:
-		return reject(command.LimitExceeded, "the cluster has %d services, which is the limit; remove one with: rc service rm NAME", model.MaxServices)
+		return reject(command.LimitExceeded, "the cluster has %d services, which is the limit; remove one with: rc service rm NAME", model.MaxServices).
+			with(steps.ListServices)
 	}
 	return outcome{}
 }
@@ -109,7 +113,7 @@ func (v *View) ownedService(ref command.ServiceRef, otherwise string) (*model.Se
 	case s == nil:
 		return nil, noService(ref.Name)
 	case !ref.Admin && !s.OwnedBy(ref.Identity, ref.By):
-		return nil, reject(command.NotJobOwner, "%s; %s", ownerText(s, ref.Identity, ref.By), otherwise)
+		return nil, reject(command.NotJobOwner, "%s; %s", ownerText(s, ref.Identity, ref.By), otherwise).with(steps.ShowSelf, steps.ListServices)
 	case badName(ref.By): // it is stored in the row
 		return nil, reject(command.BadRequest, submitterTooLong)
 	}
@@ -117,7 +121,7 @@ func (v *View) ownedService(ref command.ServiceRef, otherwise string) (*model.Se
 }
 
 func noService(name string) outcome {
-	return reject(command.NotFound, "no such service %q; see: rc service list", short(name))
+	return reject(command.NotFound, "no such service %q", short(name)).with(steps.ListServices)
 }
 
 // serviceStart starts a service that has no job, skipping any remaining restart backoff.

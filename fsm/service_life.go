@@ -93,7 +93,7 @@ func (t *txn) startServiceWith(row model.Service, reason string, in inheritance)
 	spec := row.Spec
 	spec.After = spec.From
 	if a := t.acceptAfter(&spec); a.Code != command.OK {
-		return t.enterState(row, model.ServiceFailed, a.Message)
+		return t.enterState(row, model.ServiceFailed, a.storedReason())
 	}
 	for _, id := range spec.PinnedDevices() {
 		if t.devices.get(id) == nil {

@@ -326,3 +326,18 @@ func TestTheRoleCallerNeedsItsFeatureLevel(t *testing.T) {
 	l.raiseTo(featureLevel)
 	l.ok(b)
 }
+
+// The reason is part of the digest, so it keeps the wording with which older logs were applied.
+func TestAServiceWithoutItsSourceStoresAnUnchangedReason(t *testing.T) {
+	l := twoGPUs(t)
+	l.serving(serviceOf("chat", gpus(1, 0, 0)))
+	tx := &txn{View: l.m.View()}
+	for parent, want := range map[model.Dependency]string{
+		{Job: 99}:             "cannot wait for j-99: no such job or array; see: rc jobs",
+		{Job: 1, Array: true}: "cannot wait for a-1: no such array; for the job, use j-1",
+	} {
+		if got := tx.acceptAfter(&model.JobSpec{After: []model.Dependency{parent}}).storedReason(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

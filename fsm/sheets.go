@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -19,7 +20,8 @@ func (t *txn) sheetPut(b *command.SheetPut) outcome {
 		id := model.DeviceID(b.Host, s.Name)
 		switch {
 		case s.Name != "" && !t.hasDeviceOrParts(b.Host, s.Name):
-			return reject(command.DeviceNotFound, "host %q has not registered device %q; register it first", b.Host, short(s.Name))
+			return reject(command.DeviceNotFound, "host %q has not registered device %q; register it first", b.Host, short(s.Name)).
+				with(steps.ListDevices)
 		case slices.Contains(named, id):
 			return reject(command.BadRequest, "duplicate usage sheet; send one for each device")
 		case int64(len(s.Body)) > t.settings.MaxSheetBytes:

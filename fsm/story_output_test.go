@@ -98,7 +98,7 @@ func resultWords(r command.Result) string {
 		head += ", ended without its host"
 	}
 	if r.Message != "" {
-		about = append(about, r.Message)
+		about = append(about, r.Explanation().String())
 	}
 	if len(about) == 0 {
 		return head

@@ -6,6 +6,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/fair"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -75,9 +76,11 @@ func (t *txn) queueFull(l queueLimit) outcome {
 		return reject(command.TooManySelectors, "the queued jobs use too many different selectors and lists of devices (max_selectors is %d)%s; use one of them, or try again when some jobs have started",
 			l.limit, whose(top, "selector"))
 	case heldQueuedBytes:
-		return reject(command.QueueFull, "the queue is full (max_queued_bytes is %d)%s; try again when some jobs have started, or shorten environments and commands", l.limit, whose(top, "byte"))
+		return reject(command.QueueFull, "the queue is full (max_queued_bytes is %d)%s; try again when some jobs have started, or shorten environments and commands", l.limit, whose(top, "byte")).
+			with(steps.ShowQueue)
 	}
-	return reject(command.QueueFull, "the queue is full (max_queued is %d)%s; try again when some jobs have started", l.limit, whose(top, "job"))
+	return reject(command.QueueFull, "the queue is full (max_queued is %d)%s; try again when some jobs have started", l.limit, whose(top, "job")).
+		with(steps.ShowQueue)
 }
 
 // admitCopy rejects a file transfer that exceeds the user's share on a host. submitters contains

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -67,5 +68,6 @@ func (t *txn) checkBundleHosts(s *model.JobSpec) outcome {
 	if s.Bundle == nil || needsUpgrade || t.sched.EnoughHostsSupport(s) {
 		return outcome{}
 	}
-	return reject(command.BundleUnsupported, "hosts that the job needs have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts")
+	return reject(command.BundleUnsupported, "hosts that the job needs have an older version of rcd, which cannot fetch its files; upgrade them, or use other hosts").
+		with(steps.ShowVersions)
 }

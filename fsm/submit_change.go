@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -31,7 +33,8 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 	ranks := t.Ranks(j)
 	if t.anyRetryWaits(ranks) {
 		if !onlyStopsWaiting(b) {
-			return reject(command.NotChangeable, "job %s waits for a host that is not in contact, and only a queued job can be changed; to end the wait, use only: rc change %[1]s --stop-waiting", j.ID())
+			return reject(command.NotChangeable, "job %s waits for a host that is not in contact, and only a queued job can be changed", j.ID()).
+				with(suggest.RC("End the wait", "change", j.ID(), "--stop-waiting"))
 		}
 		t.stopRetryWaits(ranks)
 		return outcome{jobs: []uint64{j.Number}}
@@ -42,7 +45,8 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 		}
 	}
 	if j.Template != nil && (b.Priority != nil || b.Name != nil) {
-		return reject(command.NotChangeable, "job %s has the priority and the name of its array; change them for all of its jobs with: rc change %s", j.ID(), model.ArrayID(j.Array))
+		return reject(command.NotChangeable, "job %s has the priority and the name of its array; change them for all of its jobs with: rc change %s", j.ID(), model.ArrayID(j.Array)).
+			with(steps.ListMembers(model.ArrayID(j.Array)))
 	}
 	if (b.NoResults || b.StopWaiting) && !j.HasDirectory() {
 		return refuseNoResults(j.ID())
@@ -64,7 +68,7 @@ func (t *txn) jobTyped(b *command.JobChange) outcome {
 	case j == nil:
 		return a
 	case j.Screen == "" || j.State.Terminal():
-		return reject(command.NotChangeable, "job %s has no keyboard", j.ID())
+		return reject(command.NotChangeable, "job %s has no keyboard", j.ID()).with(steps.ShowJob(j.ID()))
 	case !j.Typed:
 		row := *j
 		row.Typed = true
@@ -81,14 +85,16 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 	case s == nil:
 		return a
 	case s.Ended():
-		return reject(command.NotChangeable, "array %s has already ended (%s); submit it with other options: %s", s.ID(), resultText(s), t.againArrayCommand(s, members))
+		return reject(command.NotChangeable, "array %s has already ended (%s)", s.ID(), resultText(s)).
+			with(t.againArrayStep("Submit it with other options", s, members))
 	case (b.NoResults || b.StopWaiting) && !s.First.HasDirectory():
 		return refuseNoResults(s.ID())
 	case b.SetAtOnce && s.Template == nil:
-		return reject(command.NotChangeable, "array %s is a batch of separate jobs, without limits; omit --at-once", s.ID())
+		return reject(command.NotChangeable, "array %s is a batch of separate jobs, without limits; omit --at-once", s.ID()).
+			with(steps.ListMembers(s.ID()))
 	case s.Queued == 0 && onlyStopsWaiting(b) && t.anyRetryWaits(members):
 	case s.Queued == 0 && changesJobs(b):
-		return reject(command.NotChangeable, "no job of array %s is queued; to give a running one more time, use rc extend", s.ID())
+		return reject(command.NotChangeable, "no job of array %s is queued", s.ID()).with(showExtend)
 	}
 	// Validate every member before changing any, so that a rejection has no effect.
 	checked := false // the members of a template need the same devices
@@ -133,13 +139,15 @@ func changesJobs(b *command.JobChange) bool {
 
 func refuseAtOnce(j *model.Job) outcome {
 	if j.Template == nil {
-		return reject(command.NotChangeable, "%s is no job of an array with --each; omit --at-once", j.ID())
+		return reject(command.NotChangeable, "%s is no job of an array with --each; omit --at-once", j.ID()).with(steps.ShowJob(j.ID()))
 	}
-	return reject(command.NotChangeable, "--at-once is a limit of the array of job %s; change it with: rc change %s", j.ID(), model.ArrayID(j.Array))
+	return reject(command.NotChangeable, "--at-once is a limit of the array of job %s; change it with: rc change %s", j.ID(), model.ArrayID(j.Array)).
+		with(steps.ListMembers(model.ArrayID(j.Array)))
 }
 
 func refuseNoResults(id string) outcome {
-	return reject(command.NotChangeable, "%s has no directory of its own, so it has no results; omit no_results and stop_waiting", id)
+	return reject(command.NotChangeable, "%s has no directory of its own, so it has no results; omit no_results and stop_waiting", id).
+		with(suggest.RC("Show the options", "change", "--help"))
 }
 
 // changeTemplate replaces the template of an array and returns its row, to which the caller links all
@@ -190,12 +198,16 @@ func (t *txn) checkStillQueued(j *model.Job) outcome {
 	case j.State == model.JobQueued:
 		return outcome{}
 	case j.State.Active():
-		return reject(command.NotChangeable, "job %s is %s, and only a queued job can be changed; to give it more time, use: rc extend %[1]s TIME", j.ID(), j.State)
+		return reject(command.NotChangeable, "job %s is %s, and only a queued job can be changed; to give it more time, use: rc extend %[1]s TIME", j.ID(), j.State).
+			with(showExtend)
 	case j.Kind != model.KindJob:
-		return reject(command.NotChangeable, "%s %s has already ended (%s); request a new one", j.Kind, j.ID(), j.State)
+		return reject(command.NotChangeable, "%s %s has already ended (%s); request a new one", j.Kind, j.ID(), j.State).with(steps.ShowQueue)
 	}
-	return reject(command.NotChangeable, "job %s has already ended (%s); submit it with other options: %s", j.ID(), j.State, t.againCommand(j))
+	return reject(command.NotChangeable, "job %s has already ended (%s)", j.ID(), j.State).with(t.againStep("Submit it with other options", j))
 }
+
+// showExtend is the step for a job that needs more time but is not queued.
+var showExtend = suggest.RC("Show how to give a running job more time", "extend", "--help")
 
 // checkNewLimit validates a queued job's new time limit. A nil limitS means no change.
 func (t *txn) checkNewLimit(j *model.Job, limitS *int64) outcome {
@@ -208,7 +220,8 @@ func (t *txn) checkNewLimit(j *model.Job, limitS *int64) outcome {
 	case *limitS == 0 && j.Kind == model.KindHold:
 		return reject(command.BadRequest, "a hold requires a duration")
 	case longer && (j.Claim != nil || j.EndByMS != 0): // a longer limit could delay a reservation
-		return reject(command.NotChangeable, "devices are being freed for job %s with its time limit of %s; request less, or use rc extend after its start", j.ID(), model.Seconds(j.MaxRuntimeS))
+		return reject(command.NotChangeable, "devices are being freed for job %s with its time limit of %s; request less, or use rc extend after its start", j.ID(), model.Seconds(j.MaxRuntimeS)).
+			with(showExtend)
 	case j.Claim != nil:
 		return t.checkRuntime(j.Claim, *limitS)
 	}

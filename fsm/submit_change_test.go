@@ -99,8 +99,8 @@ func TestAChangeIsCheckedLikeASubmit(t *testing.T) {
 		{command.RuntimeAboveLimit, "", newLimit(j.Number, 5*3600)},
 		{command.RuntimeAboveLimit, "", newLimit(onDevice.Number, 5*3600)},
 	} {
-		if r := l.refused(c.code, c.body); !strings.Contains(r.Message, c.next) {
-			t.Errorf("%q does not name %q", r.Message, c.next)
+		if r := l.refused(c.code, c.body); !strings.Contains(r.Explanation().String(), c.next) {
+			t.Errorf("%q does not name %q", r.Explanation(), c.next)
 		}
 	}
 	l.ok(&command.JobChange{Job: hold.Number, By: "root", Identity: "admin", Admin: true, MaxRuntimeS: new(int64(120))})

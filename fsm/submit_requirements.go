@@ -1,12 +1,13 @@
 package fsm
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/model/selector"
@@ -55,7 +56,8 @@ func (t *txn) checkHostSize(device string, s *model.JobSpec) outcome {
 	if d == nil || sizeOf(d).suits(s) {
 		return outcome{}
 	}
-	return reject(command.NoMatchingDevice, "the job needs %s, and host %s has %s; request less, or use another host", wanted(s), d.Host, sizeOf(d).describe(s))
+	return reject(command.NoMatchingDevice, "the job needs %s, and host %s has %s; request less, or use another host", wanted(s), d.Host, sizeOf(d).describe(s)).
+		with(steps.ListDevices)
 }
 
 // checkRequirementsInside rejects a job whose resource request does not fit its enclosing hold or
@@ -79,19 +81,22 @@ func (t *txn) blameRequirements(s *model.JobSpec, a outcome) outcome {
 	if a.Code != command.NoMatchingDevice || !s.HasRequirements() {
 		return a
 	}
-	if text := t.unmetRequirement(s); text != "" {
-		a.Message = text
+	if unmet := t.unmetRequirement(s); !unmet.IsZero() {
+		a.Message = unmet.Text
+		if len(unmet.Steps) > 0 {
+			a.Steps = unmet.Steps
+		}
 	} else if s.PerHost() > 1 || s.Hosts > 1 {
 		a.Message = "among the hosts with " + wanted(s) + ", " + a.Message
 	}
 	return a
 }
 
-// unmetRequirement explains why no host meets a job's slot, memory or CPU request. It returns "" if
+// unmetRequirement explains why no host meets a job's slot, memory or CPU request. It is zero if
 // a host does, or if the request is not the cause. The selector must be valid.
-func (v *View) unmetRequirement(s *model.JobSpec) string {
+func (v *View) unmetRequirement(s *model.JobSpec) suggest.Message {
 	if !s.HasRequirements() || s.Selector == "" {
-		return ""
+		return suggest.Message{}
 	}
 	// Match without the memory and CPU terms, to see whether they are the cause.
 	submitted := model.WithoutProtocol(s.Selector)
@@ -99,20 +104,20 @@ func (v *View) unmetRequirement(s *model.JobSpec) string {
 	anySize.SelectHosts()
 	parsed, err := v.parseSelector(anySize.Selector)
 	if err != nil {
-		return ""
+		return suggest.Message{}
 	}
 	largest, suits := v.largestHost(parsed, s)
 	switch {
 	case suits, largest.host == "" && !s.NoGPU:
-		return ""
+		return suggest.Message{}
 	case largest.host != "":
-		return fmt.Sprintf("no matching host has %s; the largest is %s with %s; request less", wanted(s), largest.host, largest.describe(s))
+		return suggest.Textf("no matching host has %s; the largest is %s with %s; request less", wanted(s), largest.host, largest.describe(s))
 	case v.meta.Feature < command.LevelSlots:
-		return fmt.Sprintf("jobs without a GPU need feature level %d; upgrade all controllers", command.LevelSlots)
+		return suggest.Textf("jobs without a GPU need feature level %d; upgrade all controllers", command.LevelSlots)
 	case !slices.ContainsFunc(v.Slots(), func(d *model.Device) bool { return !d.Absent }):
-		return "no host has slots for jobs without a GPU; set cpu_slots in agent.yaml of a host and restart its agent, or run the job on a device"
+		return suggest.Text("no host has slots for jobs without a GPU; set cpu_slots in agent.yaml of a host and restart its agent, or run the job on a device")
 	}
-	return fmt.Sprintf("no host with slots matches %q; see: rc devices --slots", short(submitted))
+	return suggest.Textf("no host with slots matches %q", short(submitted)).With(suggest.RC("List the slots", "devices", "--slots"))
 }
 
 // largestHost returns a matching host that is large enough for the job, and true. If there is none,

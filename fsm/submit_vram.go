@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/model/selector"
@@ -28,10 +29,10 @@ func (t *txn) checkVRAM(devices []string, s *model.JobSpec) outcome {
 			return reject(command.BadRequest, "%s is a part of a GPU, and a job can have no other device with it; name one part, or whole GPUs", id)
 		case s.VRAMBytes == 0 || t.hasVRAM(d, s.VRAMBytes):
 		case vramOf(d) == 0:
-			return reject(command.NoMatchingDevice, "%s has no known GPU memory; omit --vram, or use another device", id)
+			return reject(command.NoMatchingDevice, "%s has no known GPU memory; omit --vram, or use another device", id).with(steps.ListDevices)
 		default:
 			return reject(command.NoMatchingDevice, "the job needs %s of GPU memory, and %s has %s; lower --vram, or use another device",
-				model.FormatMemory(s.VRAMBytes), id, usableVRAM(d, s.VRAMBytes))
+				model.FormatMemory(s.VRAMBytes), id, usableVRAM(d, s.VRAMBytes)).with(steps.ListDevices)
 		}
 	}
 	return outcome{}

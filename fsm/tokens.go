@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -41,7 +42,8 @@ func (t *txn) tokenCreate(b *command.TokenCreate) outcome {
 	case badName(b.By):
 		return reject(command.BadRequest, submitterTooLong)
 	case b.Role == model.RoleCaller && t.meta.Feature < command.LevelServices:
-		return reject(command.FeatureRefused, "the role caller needs feature level %d; complete the upgrade, see: rc version", command.LevelServices)
+		return reject(command.FeatureRefused, "the role caller needs feature level %d; complete the upgrade", command.LevelServices).
+			with(steps.ShowVersions)
 	case !isTokenRole(b.Role, t.meta.Feature):
 		return reject(command.BadRequest, "unknown role; use client, agent, viewer, caller, admin or controller")
 	case b.Role == model.RoleController && !b.Join:
@@ -149,7 +151,7 @@ func (t *txn) tokenRevoke(b *command.TokenRevoke) outcome {
 	if user != "" {
 		t.recordRevokedNames(user)
 	} else if !found {
-		return reject(command.NotFound, "no such token %q; see: rc token list", short(b.Target))
+		return reject(command.NotFound, "no such token %q", short(b.Target)).with(steps.ListTokens)
 	}
 	return outcome{}
 }

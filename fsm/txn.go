@@ -1,10 +1,12 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -52,6 +54,8 @@ type outcome struct {
 	known     string
 	firstCode command.Code
 	requests  []string
+	// reason is the text with which the table stores this rejection, if it differs from Message.
+	reason string
 }
 
 func (t *txn) emit(e command.Event) {
@@ -66,6 +70,15 @@ func (t *txn) emit(e command.Event) {
 func reject(code command.Code, format string, args ...any) outcome {
 	return outcome{Result: command.Result{Code: code, Message: fmt.Sprintf(format, args...)}}
 }
+
+// with returns a rejection with the commands that the user can run next.
+func (a outcome) with(next ...suggest.Step) outcome {
+	a.Steps = a.Explanation().With(next...).Steps
+	return a
+}
+
+// storedReason returns the text of a rejection for the table, which never contains its steps.
+func (a outcome) storedReason() string { return cmp.Or(a.reason, a.Message) }
 
 // abandon sets the results of an entry that was undone.
 func (t *txn) abandon(name string, commands int) {

@@ -191,7 +191,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 			return append(reasons, s.shortReasons()...)
 		}
 		r := unusable(s)
-		if text := v.unmetRequirement(&s.job.JobSpec); text != "" {
+		if text := v.unmetRequirement(&s.job.JobSpec).String(); text != "" {
 			r.Message = text
 		}
 		if r.Code == WaitNoDevice {

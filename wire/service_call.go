@@ -50,7 +50,8 @@ func (e Error) ServiceBody(userAgent string) []byte {
 		body, _ = json.Marshal(struct {
 			Error   details `json:"error"`
 			Message string  `json:"message"`
-		}{details{e.Code, e.Code, e.Message}, e.Message})
+			Steps   []Step  `json:"steps,omitempty"`
+		}{details{e.Code, e.Code, e.Message}, e.Message, e.Steps})
 	}
 	return append(body, '\n')
 }

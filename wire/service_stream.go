@@ -39,6 +39,8 @@ type ServiceRefusal struct {
 	// RetryAfterS is the number of seconds after which a retry may succeed. Zero means that
 	// retrying will not help until a person fixes the cause.
 	RetryAfterS int64 `cbor:"3,keyasint,omitempty"`
+	// Steps are like Error.Steps.
+	Steps []Step `cbor:"4,keyasint,omitempty"`
 	// Stopping is set with CodeNoLeader if the controller is finishing its open requests before it
 	// gives up leadership.
 	Stopping bool `cbor:"690,keyasint,omitempty"`

@@ -12,6 +12,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -19,7 +20,7 @@ import (
 // fault quarantines a device until an operator clears it.
 func (s *server) fault(ctx context.Context, c *call, in wire.FaultRequest) (any, error) {
 	if host, _ := model.SplitDeviceID(c.target); !c.who.ActsFor(host) {
-		return nil, refuse(wire.CodeForbidden, "the token of agent %s cannot report for another host", c.who.Name)
+		return nil, refuse(wire.CodeForbidden, "the token of agent %s cannot report for another host", c.who.Name).with(steps.ShowSelf)
 	}
 	_, err := s.propose(ctx, c, &command.DeviceFault{Device: c.target, Detail: in.Reason})
 	return nil, err

@@ -8,6 +8,7 @@ import (
 
 	"rcd/controller/api/auth"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/version"
 	"rcd/model"
 	"rcd/wire"
@@ -48,7 +49,7 @@ func (s *server) viewAtLevel(ctx context.Context, level uint32, feature string) 
 	}
 	if v.FeatureLevel() < level {
 		return nil, refuse(string(command.FeatureRefused), "%s need %s and the cluster has %d; %s",
-			feature, version.OfLevel(level), v.FeatureLevel(), cmp.Or(s.heldLevel(ctx), "upgrade all controllers, see: rc version"))
+			feature, version.OfLevel(level), v.FeatureLevel(), cmp.Or(s.heldLevel(ctx), "upgrade all controllers")).with(steps.ShowVersions)
 	}
 	return v, nil
 }

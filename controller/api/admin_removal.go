@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"rcd/controller/api/auth"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -17,7 +19,8 @@ import (
 func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPeer, error) {
 	if s.backend.Removed() {
 		return nil, refuse(wire.CodeNotInCluster,
-			"this controller was removed from the cluster; use another one. To add it again, see: rc raft status --node %s", s.NodeID)
+			"this controller was removed from the cluster; use another one").
+			with(suggest.RC("Show how to add it again", "raft", "status", "--node", s.NodeID))
 	}
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
@@ -33,7 +36,8 @@ func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPe
 		return nil, s.notInCluster(ctx, lacks)
 	}
 	if !slices.Contains(peerIDs(peers), s.NodeID) {
-		return nil, refuse(wire.CodeNotInCluster, "this controller was removed from the cluster, or is still joining it; use another one")
+		return nil, refuse(wire.CodeNotInCluster, "this controller was removed from the cluster, or is still joining it; use another one").
+			with(steps.ShowStatus)
 	}
 	return peers, nil
 }
@@ -55,7 +59,7 @@ func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ auth.I
 	case !before.Kept(), !after.Kept() && !wire.LinksKnown(peers) && !slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.Leader }):
 		return s.noLeader(r.Context())
 	case !slices.Contains(peerIDs(peers), id):
-		return refuse(wire.CodeNotFound, "there is no controller %q; list the controllers with rc raft peers", id)
+		return refuse(wire.CodeNotFound, "there is no controller %q", id).with(steps.ShowPeers)
 	case !after.Kept():
 		return wouldStop(id, before, after)
 	}
@@ -93,7 +97,8 @@ func removalWarnings(peers []wire.RaftPeer, id string) []string {
 // form a quorum.
 func wouldStop(id string, before, after wire.Quorum) error {
 	if after.LostToLinks > 0 {
-		return refuse(wire.CodeQuorumLost, "without %s the cluster would stop, because too many links between the others have failed; first repair the links that rc status names", id)
+		return refuse(wire.CodeQuorumLost, "without %s the cluster would stop, because too many links between the others have failed; first repair them", id).
+			with(suggest.RC("Show the failed links", "status"))
 	}
 	return refuse(wire.CodeQuorumLost,
 		"without %s the cluster would stop: %d of %d voters would be reachable, and %d are needed (now %d of %d, and %d are needed); first start the missing controllers, or add another one",

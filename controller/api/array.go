@@ -11,6 +11,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/controller/api/eventlog"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
@@ -146,7 +147,7 @@ func invalidArray(err error) error {
 // The response is the array's updated summary.
 func (s *server) arrayAnswer(ctx context.Context, _ *call, result command.Result) (any, error) {
 	if result.Array == nil {
-		return nil, refuse(wire.CodeNotFound, "the array for this request ID has been deleted; submit again with a new ID")
+		return nil, refuse(wire.CodeNotFound, "the array for this request ID has been deleted; submit again with a new ID").with(steps.ListJobs)
 	}
 	if result.Array.Ended() {
 		if v, err := s.viewOnce(ctx, ReadOptions{Stale: true}); err == nil {
@@ -197,8 +198,8 @@ func (v *view) exactArray(id string) (*model.ArraySummary, error) {
 // numbered from one sequence, so if a job has that number, the message says which array, if any,
 // the job belongs to.
 func (v *view) noArray(id string) error {
-	if text := v.GoneText(id); text != "" {
-		return refuse(wire.CodeNotFound, "%s", text)
+	if gone := v.GoneMessage(id); !gone.IsZero() {
+		return refuseWith(wire.CodeNotFound, gone)
 	}
 	number, ok := model.ParseArrayID(id)
 	if !ok {
@@ -206,11 +207,12 @@ func (v *view) noArray(id string) error {
 	}
 	switch job := v.Job(number); {
 	case job == nil:
-		return refuse(wire.CodeNotFound, "no such array %q; list jobs and their arrays with rc jobs", id)
+		return refuse(wire.CodeNotFound, "no such array %q", id).with(steps.ListJobs)
 	case job.InArray():
-		return refuse(wire.CodeNotFound, "no such array %q; job %s is a member of %s", id, job.ID(), model.ArrayID(job.Array))
+		return refuse(wire.CodeNotFound, "no such array %q; job %s is a member of %s", id, job.ID(), model.ArrayID(job.Array)).
+			with(steps.ListMembers(model.ArrayID(job.Array)))
 	default:
-		return refuse(wire.CodeNotFound, "no such array %q; job %s is not a member of one", id, job.ID())
+		return refuse(wire.CodeNotFound, "no such array %q; job %s is not a member of one", id, job.ID()).with(steps.ShowJob(job.ID()))
 	}
 }
 
@@ -224,8 +226,8 @@ func (v *view) arrayForJob(id string) error {
 	if err != nil {
 		return err
 	}
-	return refuse(wire.CodeNotFound, "%s is an array, and this request is for one job; name a member, such as %s (rc jobs %[1]s lists them), or use /v1/arrays/%[1]s",
-		a.ID(), a.First.ID())
+	return refuse(wire.CodeNotFound, "%s is an array, and this request is for one job; name a member, such as %s, or use /v1/arrays/%[1]s",
+		a.ID(), a.First.ID()).with(steps.ListMembers(a.ID()))
 }
 
 func (v *view) showArray(r *http.Request, _ auth.Identity) (any, error) {

@@ -22,6 +22,8 @@ import (
 	"rcd/controller/api/eventlog"
 	"rcd/controller/api/peer"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"
@@ -67,7 +69,7 @@ func (s *server) parseAttach(r *http.Request, who auth.Identity) (output, error)
 	}
 	want, err := attachTo(v, job, who, q.Get("submitter"), open)
 	if lease := q.Get("lease"); err == nil && lease != "" && (lease != model.LeaseID(job.Lease) || job.State == model.JobQueued) {
-		err = refuse(wire.CodeNotFound, "this attempt of %s has ended; attach with its current lease", job.ID())
+		err = refuse(wire.CodeNotFound, "this attempt of %s has ended; attach with its current lease", job.ID()).with(steps.ShowJob(job.ID()))
 	}
 	if err == nil && job.State == model.JobQueued {
 		err = refuse(wire.CodeNotPlaced, "%s is queued; attach once it is placed", job.ID())
@@ -85,7 +87,8 @@ func attachTo(v *view, job *model.Job, who auth.Identity, submitter string, open
 	switch {
 	case job.Screen != "" && writes && open.InputOnly:
 	case job.Stdio == model.StdioLogs:
-		return output{}, refuse(wire.CodeNotAttachable, "%s has neither a terminal nor a pipe; read its output with rc logs", job.ID())
+		return output{}, refuse(wire.CodeNotAttachable, "%s has neither a terminal nor a pipe", job.ID()).
+			with(suggest.RC("Read its output", "logs", job.ID()))
 	case !writes:
 		open.IfFree, open.InputOnly, open.Window = false, false, 0
 	}
@@ -108,7 +111,7 @@ func (s *server) openAttach(ctx context.Context, who auth.Identity, want output)
 		return func(conn net.Conn) { splice(ctx, conn, s.privateAtFirstKey(ctx, who, job, far)) }, nil
 	}
 	if refused, ok := errors.AsType[*wire.StreamError](err); ok {
-		return nil, &refusal{status: http.StatusBadRequest, code: refused.Code, message: refused.Message}
+		return nil, forwardedRefusal(http.StatusBadRequest, refused.Code, refused.Message, refused.Steps)
 	}
 	if !errors.Is(err, ErrHostAway) {
 		return nil, err
@@ -118,7 +121,7 @@ func (s *server) openAttach(ctx context.Context, who auth.Identity, want output)
 		return sends(ctx, hostLostSource(job, want), want), nil
 	}
 	return nil, refuse(wire.CodeNotReady,
-		"host %s of %s is not connected to the leader; try again, the job is not affected", want.job.Host, want.job.ID())
+		"host %s of %s is not connected to the leader; try again, the job is not affected", want.job.Host, want.job.ID()).with(steps.ListHosts)
 }
 
 // withdrawn reports whether a job has returned to the queue since it had this lease, or was ended
@@ -421,7 +424,7 @@ func (s *Streams) deliver(id, scope string, at int64, frames []byte) error {
 	stream := s.byID[id]
 	s.mu.Unlock()
 	if stream == nil || stream.scope != scope {
-		return refuse(wire.CodeNotFound, "no such stream; open a new one at the last offset")
+		return refuse(wire.CodeNotFound, "no such stream; open a new one at the last offset").with(steps.ListJobs)
 	}
 	stream.mu.Lock()
 	defer stream.mu.Unlock()
@@ -460,7 +463,7 @@ func (s *server) streamInput(w http.ResponseWriter, r *http.Request, who auth.Id
 	defer stop()
 	ctx, cancel := progress.WithTimeout(ctx, clientTimeout)
 	defer cancel()
-	gone := refuse(wire.CodeNotFound, "the controller of this stream is not reachable; open a new stream at the last offset")
+	gone := refuse(wire.CodeNotFound, "the controller of this stream is not reachable; open a new stream at the last offset").with(steps.ShowPeers)
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || !slices.ContainsFunc(v.Members(), func(m *model.Member) bool { return m.ID == node }) {
 		return gone

@@ -19,6 +19,7 @@ import (
 	"rcd/controller/api/peer"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/raftnode/inspect"
@@ -407,10 +408,10 @@ func (n *node) Propose(ctx context.Context, cmd []byte) (command.Result, uint64,
 		return command.Result{}, 0, raftnode.ErrNotLeader
 	}
 	if n.diskFull {
-		return command.Result{Code: wire.CodeDiskFull, Message: "the disk is full"}, 0, nil
+		return command.Result{Code: wire.CodeDiskFull, Message: "the disk is full", Steps: []wire.Step{steps.ShowStatus}}, 0, nil
 	}
 	if decoded, err := command.Decode(cmd); err == nil && n.heldLevel > 0 && command.Level(decoded.Body) > n.heldLevel {
-		return command.Result{Code: command.FeatureRefused, Message: "the level is held"}, 0, nil
+		return command.Result{Code: command.FeatureRefused, Message: "the level is held", Steps: []wire.Step{steps.ShowVersions}}, 0, nil
 	}
 	result, index, err := n.cluster.apply(cmd)
 	if hook := n.after.Load(); hook != nil && err == nil {

@@ -41,7 +41,7 @@ type transcript struct {
 }
 
 // ourFields are additional fields that the ancestor did not have.
-var ourFields = []string{"cluster_id", "cards", "limit_of_device", "availability", "expected_starts",
+var ourFields = []string{"steps", "cluster_id", "cards", "limit_of_device", "availability", "expected_starts",
 	"lease", "devices", "output", "output_bytes", "late_exit_code", "origin", "program_missing", "code", "message", "signal", "background",
 	"waiting", "reasons", "tolerating", "expected_start",
 	"recoveries_remaining", "recovery_window_seconds", "automatic_returns_left", "automatic_returns_window_seconds",

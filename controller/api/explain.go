@@ -11,6 +11,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/version"
 	"rcd/model"
 	"rcd/model/selector"
@@ -201,8 +202,8 @@ func (v *view) explain(r *http.Request, who auth.Identity) (any, error) {
 		return nil, badRequest("a job without a GPU has no GPU memory; omit vram_bytes")
 	}
 	if vram != 0 && v.FeatureLevel() < command.LevelParts {
-		return nil, refuse(string(command.FeatureRefused), "a job that states its GPU memory needs %s and the cluster has %d; complete the upgrade, see: rc version",
-			version.OfLevel(command.LevelParts), v.FeatureLevel())
+		return nil, refuse(string(command.FeatureRefused), "a job that states its GPU memory needs %s and the cluster has %d; complete the upgrade",
+			version.OfLevel(command.LevelParts), v.FeatureLevel()).with(steps.ShowVersions)
 	}
 	spec := model.JobSpec{
 		Preemptible: preemptible, NoGPU: noGPU, MemoryBytes: memory, CPUs: uint32(cpus), VRAMBytes: vram,
@@ -215,8 +216,8 @@ func (v *view) explain(r *http.Request, who auth.Identity) (any, error) {
 	}
 	if setup {
 		if v.FeatureLevel() < command.LevelSetup {
-			return nil, refuse(string(command.FeatureRefused), "a job with setup commands needs %s and the cluster has %d; complete the upgrade, see: rc version",
-				version.OfLevel(command.LevelSetup), v.FeatureLevel())
+			return nil, refuse(string(command.FeatureRefused), "a job with setup commands needs %s and the cluster has %d; complete the upgrade",
+				version.OfLevel(command.LevelSetup), v.FeatureLevel()).with(steps.ShowVersions)
 		}
 		spec.Setup = "any" // nor does the text
 	}
@@ -225,7 +226,7 @@ func (v *view) explain(r *http.Request, who auth.Identity) (any, error) {
 	}
 	e, err := v.ExplainFor(who.Scope, spec, v.now.UnixMilli())
 	if err != nil { // an invalid selector is the only possible error
-		return nil, refuse(string(command.BadSelector), "%v", err)
+		return nil, refuse(string(command.BadSelector), "%v", err).with(steps.ListDevices)
 	}
 	out := v.wireExplain(e, &model.Job{JobSpec: spec, Identity: who.Scope})
 	out.Selector, out.MaxRuntimeSeconds = text, runtime
@@ -258,7 +259,7 @@ func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
 	}
 	e, err := v.ExplainJob(job.Number, v.forecasts.of(v), v.now.UnixMilli())
 	if errors.Is(err, fsm.ErrNotFound) {
-		return nil, refuse(wire.CodeNotQueued, "job %s is %s, not queued; show it with rc jobs", job.ID(), job.State)
+		return nil, refuse(wire.CodeNotQueued, "job %s is %s, not queued", job.ID(), job.State).with(steps.ShowJob(job.ID()))
 	}
 	if err != nil {
 		return nil, err

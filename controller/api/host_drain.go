@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"rcd/controller/api/auth"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -13,7 +14,7 @@ func (v *view) drainPlan(r *http.Request, who auth.Identity) (any, error) {
 	host := r.PathValue("id")
 	a := v.Agent(host)
 	if a == nil {
-		return nil, refuse(wire.CodeNotFound, "no such host %.100q; see: rc hosts", host)
+		return nil, refuse(wire.CodeNotFound, "no such host %.100q", host).with(steps.ListHosts)
 	}
 	out := wire.DrainPlan{Drain: v.drainOf(host, a.Drain), Jobs: []wire.DrainedJob{}}
 	for _, j := range v.LiveJobsOn(host) {

@@ -17,6 +17,8 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/files/volumedir"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -129,7 +131,7 @@ func (s *server) volumesOnHost(ctx context.Context, v *view, who auth.Identity, 
 }
 
 const (
-	msgClaimedName     = "the host belongs to a group that does not allow guests, and this token does not prove who you are; log in with your own token. See: rc login --help"
+	msgClaimedName     = "the host belongs to a group that does not allow guests, and this token does not prove who you are; log in with your own token"
 	msgVolumesHostAway = "the host is unreachable; try again when it is back. See: rc hosts"
 )
 
@@ -154,11 +156,12 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 	case v.Agent(host) == nil:
 		return nil, noSuchVolumeHost(host)
 	case !order.AllUsers && !ownsVolume(order.Submitter, stored):
-		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete this volume; to list yours, run: rc volume list --all")
+		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete this volume").
+			with(suggest.RC("List your volumes", "volume", "list", "--all"))
 	case v.barsClaimedName(c.who, host):
-		return nil, refuse(wire.CodeForbidden, msgClaimedName)
+		return nil, refuse(wire.CodeForbidden, msgClaimedName).with(steps.ShowLogin)
 	case len(users) > 0:
-		return nil, refuse(wire.CodeVolumeInUse, "%s", users[0].Advice())
+		return nil, refuseWith(wire.CodeVolumeInUse, users[0].Explanation())
 	}
 	s.Logger.Info("deleting a volume on request", "host", host, "dir", in.Dir, "by", order.Submitter, "role", c.who.Role)
 	// Record the attempt first, so that a crash of the leader cannot hide a deletion.
@@ -195,9 +198,9 @@ func (s *server) auditClearing(ctx context.Context, c *call, in wire.VolumeClear
 	case v.Agent(c.target) == nil:
 		return nil, noSuchVolumeHost(c.target)
 	case c.who.Role != model.RoleAdmin && !ownsVolume(submitter, stored):
-		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete files in this volume")
+		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete files in this volume").with(steps.ShowSelf)
 	case v.barsClaimedName(c.who, c.target):
-		return nil, refuse(wire.CodeForbidden, msgClaimedName)
+		return nil, refuse(wire.CodeForbidden, msgClaimedName).with(steps.ShowLogin)
 	// At a lower level, the record would mean the deletion of the whole volume. The audit log
 	// still shows the file transfer.
 	case v.FeatureLevel() < fsm.LevelClearings:
@@ -225,7 +228,7 @@ func ownsVolume(user string, s volumedir.Stored) bool {
 }
 
 func noSuchVolumeHost(host string) error {
-	return refuse(wire.CodeNotFound, "the cluster has no host %q. See: rc hosts", oneLine(host, maxShownText))
+	return refuse(wire.CodeNotFound, "the cluster has no host %q", oneLine(host, maxShownText)).with(steps.ListHosts)
 }
 
 // barsClaimedName reports whether to deny a caller access to a host's volumes because the caller's
@@ -244,7 +247,7 @@ func (v *view) volumesOrder(who auth.Identity, claimed string, allUsers bool) (w
 	order := wire.VolumesOrder{Submitter: submitterOf(who, claimed), Identity: who.Scope, AllUsers: allUsers}
 	switch {
 	case allUsers && who.Role != model.RoleAdmin:
-		return order, refuse(wire.CodeForbidden, "only an administrator can list the volumes of all users; omit all_users")
+		return order, refuse(wire.CodeForbidden, "only an administrator can list the volumes of all users; omit all_users").with(steps.ShowSelf)
 	case len(order.Submitter) > model.MaxNameBytes || (order.Submitter == "" && !allUsers):
 		return order, badRequest("your token has no name; set submitter to your name, in at most %d bytes", model.MaxNameBytes)
 	case allUsers:

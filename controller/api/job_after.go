@@ -24,7 +24,7 @@ func (v *view) dependencies(query *query) ([]model.Dependency, error) {
 	}
 	after, rejection := v.ResolveAfter(after)
 	if rejection.Code != command.OK {
-		return nil, refuse(string(rejection.Code), "%s", rejection.Message)
+		return nil, rejected(rejection)
 	}
 	return after, nil
 }

@@ -6,12 +6,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 
 	"rcd/controller/api/auth"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -178,7 +179,8 @@ func checkRepeater(who auth.Identity, job *model.Job, submitter, what string) er
 	case job.Account() == "":
 		next = "if that is you, use the token that submitted it"
 	}
-	return refuse(string(command.NotJobOwner), "%s belongs to %s, and only its owner can submit it again; %s", what, job.Submitter, next)
+	return refuse(string(command.NotJobOwner), "%s belongs to %s, and only its owner can submit it again; %s", what, job.Submitter, next).
+		with(steps.ShowSelf, steps.ListOwnJobs)
 }
 
 // checkRepeatable returns an error if a job cannot be rerun because it depended on something that
@@ -198,7 +200,7 @@ func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 		return refuse(wire.CodeBundleMissing, "the files of job %s were copied to its host, and the cluster has not stored them; send them again with --sync DIR", job.ID())
 	case job.Hold != 0 && by.Hold+by.Job == "" && !moves(by) && (hold == nil || hold.State.Terminal()):
 		return refuse(string(command.HoldEnded), "job %s ran inside %s, which has ended; name another hold with --in, or devices with --gpus, --select or --device",
-			job.ID(), model.JobID(job.Hold))
+			job.ID(), model.JobID(job.Hold)).with(steps.ShowQueue)
 	}
 	return nil
 }
@@ -245,7 +247,8 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	case in.Failed && len(in.Each) > 0:
 		return nil, badRequest("the failed members keep their values; omit --each or --failed")
 	case in.Failed && !a.Ended():
-		return nil, badRequest("array %s has not ended (%d queued, %d running); try again when it has. Wait for it: rc wait %[1]s", a.ID(), a.Queued, a.Running)
+		return nil, badRequest("array %s has not ended (%d queued, %d running); try again when it has", a.ID(), a.Queued, a.Running).
+			with(suggest.RC("Wait for it", "wait", a.ID()))
 	case in.Failed && a.AllSucceeded():
 		return nil, badRequest("all members of array %s have succeeded; to run them again, omit --failed", a.ID())
 	}
@@ -275,7 +278,7 @@ func (v *view) resubmitted(who auth.Identity, number uint64) (any, error) {
 		out.LimitOfDevice = inheritsLimit(job)
 		return wire.Resubmitted{Job: &out}, nil
 	}
-	return nil, refuse(wire.CodeNotFound, "the jobs for this request ID have been deleted; submit again with a new ID")
+	return nil, refuse(wire.CodeNotFound, "the jobs for this request ID have been deleted; submit again with a new ID").with(steps.ListJobs)
 }
 
 // selected returns the jobs of an array that are to be rerun: all of them or, if failed is set,
@@ -297,14 +300,15 @@ func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Jo
 // errDeleted returns the API error for a rerun of an array, some of whose jobs have been deleted
 // from the job history.
 func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) error {
-	which, next := "", fmt.Sprintf("resubmit individual members (rc jobs %s lists them), or use rc run", a.ID())
+	which, next := "", "resubmit individual members, or use rc run"
 	if failed {
 		which = " that did not succeed"
 	}
 	if canRepeatAll {
 		next = "omit --failed to run all members again"
 	}
-	return refuse(wire.CodeNotFound, "the history no longer has %s of array %s%s; %s", textfmt.Count(deleted, "member"), a.ID(), which, next)
+	return refuse(wire.CodeNotFound, "the history no longer has %s of array %s%s; %s", textfmt.Count(deleted, "member"), a.ID(), which, next).
+		with(steps.ListMembers(a.ID()))
 }
 
 // againTemplate resubmits an array that was generated from a job template and lists of parameter

@@ -7,6 +7,7 @@ import (
 
 	"rcd/controller/api/catalog"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 )
 
@@ -49,7 +50,7 @@ func (v *view) resolveModels(specs ...*model.JobSpec) error {
 		}
 		resolved, err := models.Resolve(spec.Selector)
 		if err != nil {
-			return refuse(string(command.BadSelector), "%v", err)
+			return refuse(string(command.BadSelector), "%v", err).with(steps.ListDevices)
 		}
 		spec.Selector = resolved
 	}

@@ -9,6 +9,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/auth/jobtoken"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -69,7 +70,8 @@ func (s *server) admitJob(r *http.Request, claimed auth.Identity) (auth.Identity
 		}
 		s.await(ctx, interest{job: ref.Job}, eventlog.After(v.Index()))
 		if !pause(ctx) {
-			return auth.Identity{}, refuse(wire.CodeOverloaded, "the host of job %s has not reported its start yet; try again", model.JobID(ref.Job))
+			return auth.Identity{}, refuse(wire.CodeOverloaded, "the host of job %s has not reported its start yet; try again", model.JobID(ref.Job)).
+				with(steps.ShowLoad)
 		}
 	}
 }
@@ -77,10 +79,11 @@ func (s *server) admitJob(r *http.Request, claimed auth.Identity) (auth.Identity
 // errNotRestored is the response to a job token if the cluster has never had a job. Such a cluster
 // is probably a fresh replacement for the cluster that issued the token, and is waiting for its
 // backup. The error uses CodeNoLeader so that clients keep retrying until the backup is restored.
-var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot verify job tokens; try again after its backup is restored")
+var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot verify job tokens; try again after its backup is restored").
+	with(steps.ShowPeers)
 
 var errJobToken = refuse(wire.CodeUnauthorized, "the job token is not valid: its attempt has ended, "+
-	"or it started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env)
+	"or it started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env).with(steps.ShowLogin)
 
 // admitJobIn verifies a job token and its access to the requested route against one snapshot of the
 // cluster state. Unlike admitJob, it never waits or retries.
@@ -99,7 +102,8 @@ func admitJobIn(table *fsm.View, r *http.Request, claimed auth.Identity) (auth.I
 	case j != nil && access&ownCommands != 0 && c.Started(j):
 	default:
 		return auth.Identity{}, refuse(wire.CodeForbidden,
-			"the token of job %s can only describe, save and requeue that job, and start and control commands inside it; for anything else, use a login", c.For.ID())
+			"the token of job %s can only describe, save and requeue that job, and start and control commands inside it; for anything else, use a login", c.For.ID()).
+			with(steps.ShowSelf)
 	}
 	return who, nil
 }
@@ -123,7 +127,7 @@ func checkSubmitOfJob(who auth.Identity, spec *model.JobSpec) error {
 		return nil
 	}
 	if err := spec.CheckCommandOfJob(); err != nil {
-		return refuse(wire.CodeForbidden, "%v", err)
+		return refuse(wire.CodeForbidden, "%v", err).with(steps.ShowSelf)
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func (o *observer) judge(pattern string) []string {
 	if err := json.Unmarshal(o.body.Bytes(), &body); err != nil {
 		return []string{err.Error()}
 	}
-	return misfits("", schema, body)
+	return append(misfits("", schema, body), faultsOfSteps(o.status, o.body.Bytes())...)
 }
 
 // at returns the value at a path of keys.

@@ -10,7 +10,8 @@ import (
 
 	"rcd/controller/api/auth"
 	"rcd/fsm/command"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/relay"
 	"rcd/wire"
@@ -51,33 +52,34 @@ func (v *view) checkStream(who auth.Identity, job *model.Job, submitter string, 
 	if !writes && v.mayRead(who, job) {
 		return nil
 	}
-	action, allowed, next := "read its output", "its owner", "ask them for it"
+	action, allowed, next := "read its output", "its owner", suggest.Text("ask them for it")
 	if writes {
-		action, next = "send input to it", "an administrator can stop it: rc kill "+job.ID()
+		action, next = "send input to it", suggest.Text("an administrator can stop it").With(suggest.RC("Stop it", "kill", job.ID()))
 	}
 	switch {
 	case who.Scope == job.Identity:
-		next = "if that is you, use --as " + job.Submitter
+		next = suggest.Text("if that is you, use --as " + job.Submitter)
 	case job.Account() == "":
-		next = "if that is you, use the token that submitted it"
+		next = suggest.Text("if that is you, use the token that submitted it")
 	}
 	if !writes && !ownerOnly(job) {
 		allowed, next = sharingAdvice(who, job, next)
 	}
-	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only %s can %s; %s", job.ID(), job.Submitter, allowed, action, next)
+	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only %s can %s; %s", job.ID(), job.Submitter, allowed, action, next.Text).
+		with(suggest.Steps(steps.ShowSelf).With(next.Steps...).Steps...)
 }
 
 // sharingAdvice returns who can read logs that private_output restricts, and next with the command
 // that would admit the caller. A group works only if both users have personal tokens.
-func sharingAdvice(who auth.Identity, job *model.Job, next string) (allowed, advice string) {
+func sharingAdvice(who auth.Identity, job *model.Job, next suggest.Message) (allowed string, advice suggest.Message) {
 	if !hasPersonalToken(who) || job.Account() == "" {
-		return "its owner", next + ", or an administrator can open all logs, with any credentials in them, to everyone: rc settings private_output 0"
+		return "its owner", next.Within("", ", or an administrator can open all logs, with any credentials in them, to everyone").
+			With(suggest.RC("Open all logs", "settings", "private_output", "0"))
 	}
 	users := []string{job.Account(), who.Name}
 	slices.Sort(users)
-	return "its owner and those who share a group with them", fmt.Sprintf(
-		"%s, or an administrator can let you read each other's logs: rc group set %s --members %s",
-		next, groupNameFor(users), textfmt.ShellWord(strings.Join(users, ",")))
+	return "its owner and those who share a group with them", next.Within("", ", or an administrator can let you read each other's logs").
+		With(suggest.RC("Create a group for both", "group", "set", groupNameFor(users), "--members", strings.Join(users, ",")))
 }
 
 // groupNameFor returns a valid group name that is specific to these users, so that a pasted command
@@ -123,8 +125,8 @@ func (w whileAllowed) Next(ctx context.Context) (relay.Record, error) {
 		return nil, err
 	}
 	if row := v.Job(w.job.Number); row == nil || !v.mayRead(w.reader, row) {
-		return nil, &wire.StreamError{Code: string(command.NotJobOwner),
-			Message: "the output of job " + w.job.ID() + " has become private; ask " + w.job.Submitter + " for it"}
+		m := suggest.Textf("the output of job %s has become private; ask %s for it", w.job.ID(), w.job.Submitter).With(steps.ShowSelf)
+		return nil, &wire.StreamError{Code: string(command.NotJobOwner), Message: m.String(), Steps: m.Steps}
 	}
 	return record, nil
 }

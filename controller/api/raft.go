@@ -17,6 +17,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/controller/api/eventlog"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/raftnode"
@@ -92,13 +93,16 @@ func (s *server) notInCluster(ctx context.Context, lacks string) error {
 	status := s.backend.RaftStatus(ctx)
 	if why := cmp.Or(status.Waiting, status.Halted); why != "" {
 		return refuse(wire.CodeNotInCluster,
-			"%s is not in a cluster and has %s: %s; use another controller, or start the missing controllers", s.NodeID, lacks, why)
+			"%s is not in a cluster and has %s: %s; use another controller, or start the missing controllers", s.NodeID, lacks, why).
+			with(steps.ShowStatus)
 	}
 	if status.State == string(raftnode.Forming) {
-		return refuse(wire.CodeNotInCluster, "%s has %s yet, because it is still forming or joining its cluster; try again in a few seconds", s.NodeID, lacks)
+		return refuse(wire.CodeNotInCluster, "%s has %s yet, because it is still forming or joining its cluster; try again in a few seconds", s.NodeID, lacks).
+			with(steps.ShowStatus)
 	}
 	return refuse(wire.CodeNotInCluster,
-		"%s has %s yet, because no leader has sent it the Raft log; wait for the election, or run rc status on another controller to see what delays it", s.NodeID, lacks)
+		"%s has %s yet, because no leader has sent it the Raft log; wait for the election, or ask another controller what delays it", s.NodeID, lacks).
+		with(steps.ShowStatus)
 }
 
 // Limits of one line of the log listing, in bytes.

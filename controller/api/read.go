@@ -16,7 +16,8 @@ import (
 
 	"rcd/controller/api/auth"
 	"rcd/fsm"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/raftnode"
@@ -82,7 +83,7 @@ func (s *server) viewAt(ctx context.Context, r *http.Request, o ReadOptions) (*v
 			return nil, err
 		case errors.Is(err, raftnode.ErrClosed):
 			return nil, refuse(wire.CodeNoLeader,
-				"controller %s is shutting down; use another controller", s.NodeID)
+				"controller %s is shutting down; use another controller", s.NodeID).with(steps.ShowPeers)
 		case o.Stale && errors.Is(err, raftnode.ErrNotReady) && s.backend.Leader().ID == "":
 			return nil, s.noLeader(ctx) // a stale read does not wait for an election
 		case !pause(ctx):
@@ -183,7 +184,8 @@ func (v *view) job(id string) (*model.Job, error) {
 		return nil, refuse(wire.CodeAmbiguous,
 			"%q matches more than one job%s; use more characters of the ID", id, v.candidates(id))
 	case errors.Is(err, fsm.ErrNotFound) && v.Service(id) != nil:
-		return nil, refuse(wire.CodeNotFound, "%q is a service, not a job; see its job with rc service show %[1]s, or stop it with rc service stop %[1]s", id)
+		return nil, refuse(wire.CodeNotFound, "%q is a service, not a job", id).
+			with(suggest.RC("Show its job", "service", "show", id), suggest.RC("Stop it", "service", "stop", id))
 	case errors.Is(err, fsm.ErrNotFound):
 		return nil, v.noSuchJob(id)
 	}
@@ -192,17 +194,17 @@ func (v *view) job(id string) (*model.Job, error) {
 
 // noSuchJob returns the refusal for a word that is the ID of no job. It can be the number or the name of one.
 func (v *view) noSuchJob(word string) error {
-	if text := v.GoneText(word); text != "" {
-		return refuse(wire.CodeNotFound, "%s", text)
+	if gone := v.GoneMessage(word); !gone.IsZero() {
+		return refuseWith(wire.CodeNotFound, gone)
 	}
 	if n, ok := model.ParseJobID("j-" + word); ok && v.Job(n) != nil {
-		return refuse(wire.CodeNotFound, "no such job %q; use the ID %s", word, model.JobID(n))
+		return refuse(wire.CodeNotFound, "no such job %q; use the ID %s", word, model.JobID(n)).with(steps.ShowJob(model.JobID(n)))
 	}
 	if named := v.Jobs(fsm.JobFilter{Name: word, Limit: 1}); word != "" && len(named) > 0 {
-		return refuse(wire.CodeNotFound, "%q is the name of a job, not an ID such as %s; list the IDs with rc jobs --name %s",
-			word, named[0].ID(), textfmt.ShellWord(word))
+		return refuse(wire.CodeNotFound, "%q is the name of a job, not an ID such as %s",
+			word, named[0].ID()).with(suggest.RC("List the IDs", "jobs", "--name="+word))
 	}
-	return refuse(wire.CodeNotFound, "no such job %q; list jobs with rc jobs", word)
+	return refuse(wire.CodeNotFound, "no such job %q", word).with(steps.ListJobs)
 }
 
 // exactJob returns the job with exactly this ID, for requests that change it.
@@ -216,7 +218,7 @@ func (v *view) exactJob(id string) (*model.Job, error) {
 		return v.job(id)
 	}
 	return nil, refuse(wire.CodeNotFound,
-		"no such job %q; to change a job, use its complete ID, as printed by rc jobs", id)
+		"no such job %q; to change a job, use its complete ID", id).with(steps.ListJobs)
 }
 
 // candidates lists some recent jobs whose IDs begin with prefix.
@@ -448,7 +450,7 @@ func parseJobs(r *http.Request) (cursor, fsm.JobFilter, error) {
 	if list.Hold != "" {
 		hold, ok := model.ParseJobID(list.Hold)
 		if !ok {
-			return cursor{}, none, badRequest("no such hold %q; use the complete ID of a hold, as printed by rc jobs", list.Hold)
+			return cursor{}, none, badRequest("no such hold %q; use the complete ID of a hold", list.Hold).with(steps.ListJobs)
 		}
 		filter.Hold = hold
 	}
@@ -521,10 +523,10 @@ func (v *view) device(id string) (*model.Device, error) {
 	}
 	for d := range v.DevicesWithPrefix(id + "-") {
 		if gpu, _ := model.GPUOf(d.ID); gpu == id && d.IsPart() {
-			return nil, refuse(wire.CodeNotFound, "%s", wire.DividedText(id, d.ID))
+			return nil, refuse(wire.CodeNotFound, "%s", wire.DividedText(id, d.ID)).with(steps.ListDevices)
 		}
 	}
-	return nil, refuse(wire.CodeNotFound, "no such device %q; list devices with rc devices", id)
+	return nil, refuse(wire.CodeNotFound, "no such device %q", id).with(steps.ListDevices)
 }
 
 func (v *view) describeSheet(device *model.Device, out *wire.Describe) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rcd/controller/api/auth"
+	"rcd/internal/text/steps"
 	"rcd/raftnode"
 	"rcd/wire"
 )
@@ -49,7 +50,7 @@ func (s *server) ready(ctx context.Context) (wire.Ready, error) {
 		return wire.Ready{}, err
 	}
 	if s.Gateway != nil && s.Gateway.inner.Stopping() {
-		return wire.Ready{}, refuse(wire.CodeNotReady, "controller %s is stopping; use another controller", s.NodeID)
+		return wire.Ready{}, refuse(wire.CodeNotReady, "controller %s is stopping; use another controller", s.NodeID).with(steps.ShowStatus)
 	}
 	leader := s.backend.Leader().ID
 	if leader == "" {
@@ -71,7 +72,8 @@ func (s *server) ready(ctx context.Context) (wire.Ready, error) {
 // check writes to the disk and reads the lease table, as requests do.
 func (s *server) check(ctx context.Context) error {
 	if err := s.backend.CheckDisk(ctx); err != nil {
-		return refuse(wire.CodeNotReady, "controller %s cannot write to its disk: %v; use another controller, and repair the disk of this one", s.NodeID, err)
+		return refuse(wire.CodeNotReady, "controller %s cannot write to its disk: %v; use another controller, and repair the disk of this one", s.NodeID, err).
+			with(steps.ShowStatus)
 	}
 	_, err := s.viewWithin(ctx, readyWithin, ReadOptions{})
 	if err == nil {
@@ -86,14 +88,16 @@ func (s *server) check(ctx context.Context) error {
 	leader, status := s.backend.Leader().ID, s.backend.RaftStatus(ctx)
 	switch {
 	case errors.Is(err, raftnode.ErrNotReady):
-		return refuse(wire.CodeNotReady, "controller %s has not received the state of the cluster yet; use another controller", s.NodeID)
+		return refuse(wire.CodeNotReady, "controller %s has not received the state of the cluster yet; use another controller", s.NodeID).
+			with(steps.ShowStatus)
 	case leader == "":
 		return s.noLeader(ctx)
 	case status.FSMIndex < status.Commit:
-		return refuse(wire.CodeNotReady, "controller %s is replaying its log (entry %d of %d); use another controller until it has finished", s.NodeID, status.FSMIndex, status.Commit)
+		return refuse(wire.CodeNotReady, "controller %s is replaying its log (entry %d of %d); use another controller until it has finished", s.NodeID, status.FSMIndex, status.Commit).
+			with(steps.ShowStatus)
 	}
 	return refuse(wire.CodeNotReady, "controller %s did not get the current state from the leader %s within %v; use another controller, and check the network and the disk of this one",
-		s.NodeID, leader, readyWithin)
+		s.NodeID, leader, readyWithin).with(steps.ShowStatus)
 }
 
 // metrics serves the metrics of this controller.

@@ -13,6 +13,8 @@ import (
 	"rcd/controller/api/peer"
 	"rcd/fsm/command"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/raftnode"
 	"rcd/wire"
 )
@@ -155,7 +157,8 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		w.Header().Set("Connection", "close") // so that each guess costs a connection
 	}
-	body := wire.Error{Code: refused.code, Message: refused.message, Replaying: replaying, UserPaused: refused.userPaused, ShortJobsOnly: refused.shortJobsOnly}
+	body := refused.body()
+	body.Replaying = replaying
 	if s.isCall(r) {
 		_ = s.sendCallError(w, r, refused.status, body)
 		return
@@ -166,23 +169,50 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 // Messages that several routes use.
 const (
 	msgNoLeader = "the cluster has no leader, so nothing was changed; try again in a few seconds, " +
-		"and if this continues, check rc raft peers: a quorum of the controllers must be running and connected"
+		"and if this continues, check that a quorum of the controllers is running and connected"
 	msgOutcomeUnknown = "the leader failed during the request, so the change may have happened; " +
 		"retry with the same Idempotency-Key, so that it is applied only once"
 	msgOverloaded = "the controller is overloaded and changed nothing; try again in a few seconds"
 )
 
-// refusal is an error response: a status, a code for programs, and a message for people that names
-// the next step.
+// refusal is an error response: a status, a code for programs, and a message for people with the
+// next steps.
 type refusal struct {
 	status        int
 	code          string
-	message       string
+	message       string // without the steps
+	steps         []suggest.Step
 	userPaused    bool // see wire.Error
 	shortJobsOnly bool // see wire.Error
 }
 
-func (r *refusal) Error() string { return r.code + ": " + r.message }
+func (r *refusal) Error() string { return r.code + ": " + r.explanation().String() }
+
+func (r *refusal) explanation() suggest.Message { return suggest.Text(r.message).With(r.steps...) }
+
+// with returns a copy of r with the commands that the caller can run next. Each must run unchanged,
+// so a command with a placeholder belongs in the message.
+func (r *refusal) with(next ...suggest.Step) *refusal {
+	extended := *r
+	extended.steps = r.explanation().With(next...).Steps
+	return &extended
+}
+
+// body returns r as it is sent. The message ends with the steps, for clients that show only the message.
+func (r *refusal) body() wire.Error {
+	return wire.Error{Code: r.code, Message: r.explanation().String(), Steps: r.steps, UserPaused: r.userPaused, ShortJobsOnly: r.shortJobsOnly}
+}
+
+// forwardedRefusal reverses body, for an error from another controller or a host.
+func forwardedRefusal(status int, code, message string, next []wire.Step) *refusal {
+	m := suggest.Detach(message, next)
+	return &refusal{status: status, code: code, message: m.Text, steps: m.Steps}
+}
+
+// refuseWith is like refuse, for a message that has its steps.
+func refuseWith(code string, m suggest.Message) *refusal {
+	return refuse(code, "%s", m.Text).with(m.Steps...)
+}
 
 func refuse(code, format string, args ...any) *refusal {
 	return &refusal{status: statusOf(code), code: code, message: fmt.Sprintf(format, args...)}
@@ -193,11 +223,11 @@ func badRequest(format string, args ...any) *refusal {
 }
 
 var (
-	errNoLeader       = refuse(wire.CodeNoLeader, msgNoLeader)
-	errOutcomeUnknown = refuse(wire.CodeOutcomeUnknown, msgOutcomeUnknown)
-	errOverloaded     = refuse(wire.CodeOverloaded, msgOverloaded)
+	errNoLeader       = refuse(wire.CodeNoLeader, msgNoLeader).with(steps.ShowPeers)
+	errOutcomeUnknown = refuse(wire.CodeOutcomeUnknown, msgOutcomeUnknown).with(steps.CheckOwnJobs)
+	errOverloaded     = refuse(wire.CodeOverloaded, msgOverloaded).with(steps.ShowLoad)
 	errClientGone     = refuse(wire.CodeOverloaded,
-		"the client closed the connection before this controller read the request, so nothing was changed; send it again")
+		"the client closed the connection before this controller read the request, so nothing was changed; send it again").with(steps.ShowLoad)
 )
 
 // noLeader returns the refusal for a request that found no leader in time. Nothing was changed. A
@@ -206,11 +236,12 @@ func (s *server) noLeader(ctx context.Context) error {
 	status := s.backend.RaftStatus(ctx)
 	if status.Waiting != "" {
 		return refuse(wire.CodeNotInCluster,
-			"%s is not in a cluster yet and changed nothing: %s; use another controller, or start the missing controllers", s.NodeID, status.Waiting)
+			"%s is not in a cluster yet and changed nothing: %s; use another controller, or start the missing controllers", s.NodeID, status.Waiting).
+			with(steps.ShowStatus)
 	}
 	for _, a := range status.Alarms {
 		if a.Code == wire.AlarmDisk {
-			return refuse(wire.CodeNotReady, "nothing was changed, because %s Use another controller until then", a.Message)
+			return refuse(wire.CodeNotReady, "nothing was changed, because %s Use another controller until then", a.Message).with(steps.ShowStatus)
 		}
 	}
 	return errNoLeader
@@ -224,7 +255,8 @@ func (s *server) ifHalted() error {
 		return nil
 	}
 	return refuse(wire.CodeHalted,
-		"controller %s has halted and changed nothing; use another controller. It serves only rc raft status. Reason: %s", s.NodeID, why)
+		"controller %s has halted and changed nothing; use another controller. It serves only rc raft status. Reason: %s", s.NodeID, why).
+		with(steps.ShowPeers)
 }
 
 // statusOf returns the HTTP status of an error code. The other codes of the lease table are internal
@@ -332,7 +364,7 @@ func rejected(result command.Result) *refusal {
 	if result.Code == command.NotPlaced {
 		code = wire.CodeNoDevice // the ancestor's name for it
 	}
-	refused := refuse(code, "%s", cmp.Or(result.Message, "the request was rejected ("+code+")"))
+	refused := refuse(code, "%s", cmp.Or(result.Message, "the request was rejected ("+code+")")).with(result.Steps...)
 	refused.userPaused, refused.shortJobsOnly = result.UserPaused, result.ShortJobsOnly
 	return refused
 }

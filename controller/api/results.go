@@ -12,6 +12,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/fsm/command"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -196,7 +197,8 @@ func (v *view) jobWithResults(r *http.Request, who auth.Identity) (*model.Job, e
 	case err != nil:
 		return nil, err
 	case !v.MayRead(reader, source):
-		return nil, refuse(wire.CodeForbidden, "job %s does not start with the results of %s; read them as those of %[2]s", reader.ID(), source.ID())
+		return nil, refuse(wire.CodeForbidden, "job %s does not start with the results of %s; read them as those of %[2]s", reader.ID(), source.ID()).
+			with(steps.ShowSelf)
 	case !v.mayReadBundle(who, reader, source, r.PathValue("bundle")):
 		return nil, refuse(wire.CodeResultsChanged, "these are not the last results that job %s has stored; list them again", source.ID())
 	}

@@ -18,6 +18,8 @@ import (
 	"rcd/internal/files/bundle"
 	"rcd/internal/net/compress"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/version"
 	"rcd/model"
 	"rcd/raftnode"
@@ -134,7 +136,7 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 		// Even if the leader may have executed the request, tell the client to retry, because
 		// upload requests are idempotent.
 		if errors.Is(err, error(errOutcomeUnknown)) {
-			return refuse(wire.CodeNotReady, "the leader failed during the upload; send the request again")
+			return refuse(wire.CodeNotReady, "the leader failed during the upload; send the request again").with(steps.ShowStatus)
 		}
 		if err != nil {
 			return err
@@ -161,7 +163,7 @@ func readObject(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	_, err := body.ReadFrom(io.LimitReader(in, bundle.MaxObject+1))
 	stop()
 	if err != nil {
-		return nil, refuse(wire.CodeNotReady, "the request body is incomplete (%v); send it again", err)
+		return nil, refuse(wire.CodeNotReady, "the request body is incomplete (%v); send it again", err).with(steps.ShowStatus)
 	}
 	if body.Len() > bundle.MaxObject {
 		_, _ = io.CopyN(io.Discard, r.Body, maxDrain)
@@ -225,7 +227,7 @@ func storeBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (a
 }
 
 var errBundleUnsupported = refuse(wire.CodeBundleUnsupported,
-	"the cluster's feature level is too low to store files; finalize the upgrade, see: rc version")
+	"the cluster's feature level is too low to store files; finalize the upgrade").with(steps.ShowVersions)
 
 // usableBundles returns the store for bundles (uploaded projects and job results), or an error if
 // the cluster does not support them yet.
@@ -242,7 +244,8 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 		}
 	}
 	if held := s.heldLevel(ctx); held != "" {
-		return nil, refuse(wire.CodeBundleUnsupported, "the cluster stores files only from %s: %s", version.OfLevel(command.LevelBundles), held)
+		return nil, refuse(wire.CodeBundleUnsupported, "the cluster stores files only from %s: %s", version.OfLevel(command.LevelBundles), held).
+			with(steps.ShowVersions)
 	}
 	return nil, errBundleUnsupported
 }
@@ -250,7 +253,7 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 // bundleError converts a BundleBackend error to an API error. It never returns errOutcomeUnknown
 // ("the request may have taken effect"), because no job is submitted after a storage error.
 func bundleError(err error) error {
-	code := wire.CodeNotReady
+	code, next := wire.CodeNotReady, suggest.Step{}
 	switch {
 	case err == nil, errors.Is(err, raftnode.ErrNotLeader):
 		return err
@@ -259,7 +262,7 @@ func bundleError(err error) error {
 	case errors.Is(err, ErrBundleShare):
 		code = wire.CodeBundleShareUsed
 	case errors.Is(err, ErrBundleNoRoom):
-		code = wire.CodeDiskFull
+		code, next = wire.CodeDiskFull, steps.ShowStatus
 	case errors.Is(err, ErrBundleMissing):
 		code = wire.CodeBundleMissing
 	case errors.Is(err, ErrBundleLost):
@@ -267,9 +270,9 @@ func bundleError(err error) error {
 	case errors.Is(err, ErrNotInBundle), errors.Is(err, bundle.ErrInvalid):
 		code = wire.CodeBadRequest
 	default:
-		return refuse(code, "the files cannot be stored or read now (%v); try again, and if this continues, see: rc status", err)
+		return refuse(code, "the files cannot be stored or read now (%v); try again", err).with(steps.ShowStatus)
 	}
-	return refuse(code, "%v", err)
+	return refuseWith(code, suggest.Of(err).With(next))
 }
 
 // confirmBundles verifies, before jobs are submitted, that a quorum of controllers stores each
@@ -377,7 +380,7 @@ func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.J
 	object, err := s.backend.BundleObject(ctx, job.OwnerKey(), id, sum)
 	stop()
 	if errors.Is(err, ErrNotInBundle) {
-		return refuse(wire.CodeNotFound, "the bundle of job %s has no object %s; see its manifest", job.ID(), sum)
+		return refuse(wire.CodeNotFound, "the bundle of job %s has no object %s; see its manifest", job.ID(), sum).with(steps.ShowJob(job.ID()))
 	}
 	if err != nil {
 		return bundleError(err)
@@ -391,7 +394,8 @@ func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.J
 func (v *view) jobWithBundle(r *http.Request, who auth.Identity) (*model.Job, error) {
 	job, err := v.jobWithFiles(r, who)
 	if err == nil && job.Bundle == nil {
-		return nil, refuse(wire.CodeNotFound, "the cluster has stored no files for job %s; submit a job with rc run --sync DIR", job.ID())
+		return nil, refuse(wire.CodeNotFound, "the cluster has stored no files for job %s; submit a job with rc run --sync DIR", job.ID()).
+			with(steps.ShowJob(job.ID()))
 	}
 	return job, err
 }
@@ -405,7 +409,8 @@ func (v *view) jobWithFiles(r *http.Request, who auth.Identity) (*model.Job, err
 	case err != nil:
 		return nil, err
 	case host && (!job.State.Active() || !who.ActsFor(job.Host)):
-		return nil, refuse(wire.CodeForbidden, "job %s does not run on this host, so it cannot read its files; use the token of its owner", job.ID())
+		return nil, refuse(wire.CodeForbidden, "job %s does not run on this host, so it cannot read its files; use the token of its owner", job.ID()).
+			with(steps.ShowSelf)
 	case !host && !job.OwnedBy(who.Scope, by):
 		return nil, notOwnerOfFiles(job, who, by)
 	}
@@ -414,5 +419,5 @@ func (v *view) jobWithFiles(r *http.Request, who auth.Identity) (*model.Job, err
 
 func notOwnerOfFiles(job *model.Job, who auth.Identity, by string) *refusal {
 	return refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can read its files%s",
-		job.ID(), job.Submitter, fsm.OwnerAdvice(job, who.Scope, by))
+		job.ID(), job.Submitter, fsm.OwnerAdvice(job, who.Scope, by)).with(steps.ShowSelf, steps.ListOwnJobs)
 }

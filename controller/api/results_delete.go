@@ -12,6 +12,8 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -106,7 +108,7 @@ func (v *view) jobDeletion(who auth.Identity, find func(id string) (*model.Job, 
 	owns := job.OwnedBy(who.Scope, by)
 	if !owns && who.Role != model.RoleAdmin {
 		return &deletion{refused: refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner or an administrator can delete its results%s",
-			job.ID(), job.Submitter, fsm.OwnerAdvice(job, who.Scope, by))}
+			job.ID(), job.Submitter, fsm.OwnerAdvice(job, who.Scope, by)).with(steps.ShowSelf, steps.ListOwnJobs)}
 	}
 	// A multi-node job consists of one job (rank) per host. Naming rank 0 deletes the files of all
 	// ranks, and so does a purge. Naming any other rank deletes only that rank's files.
@@ -252,7 +254,8 @@ func checkDeletable(ranks []*model.Job) error {
 		case j.Kind != model.KindJob || !j.HasDirectory():
 			return refuse(string(command.NoResults), "%s %s has no directory of its own, so it has no results to delete", j.Kind, j.ID())
 		case !j.State.Terminal():
-			return refuse(wire.CodeResultsInUse, "job %s is still active and needs its files; wait for it to finish, or stop it with: rc kill %[1]s", j.ID())
+			return refuse(wire.CodeResultsInUse, "job %s is still active and needs its files; wait for it to finish", j.ID()).
+				with(suggest.RC("Or stop it", "kill", j.ID()))
 		case j.WorkState().Read:
 			return refuse(wire.CodeResultsInUse, "a service or an unfinished job uses the results of job %s through --from or --resume; wait for it to finish, or stop it", j.ID())
 		}

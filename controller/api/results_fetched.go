@@ -15,6 +15,7 @@ import (
 	"rcd/internal/files/bundle/resultlist"
 	"rcd/internal/files/bundle/unpack"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -71,7 +72,7 @@ func (s *server) pageFetched(ctx context.Context, c *call, in wire.FetchedPage) 
 			return err
 		}
 		if !wireTime(job.SubmittedAtMS).Equal(r.SubmittedAt) {
-			return refuse(wire.CodeNotFound, "the receipt is for another job with the ID %s", job.ID())
+			return refuse(wire.CodeNotFound, "the receipt is for another job with the ID %s", job.ID()).with(steps.ListJobs)
 		}
 		unrecorded[i], err = s.recordReceipt(ctx, v, &call{who: c.who}, job, r.Request)
 		return err
@@ -101,7 +102,7 @@ type hostReceipt struct {
 func (s *server) recordReceipt(ctx context.Context, v *view, c *call, job *model.Job, in wire.FetchedRequest) (unrecorded []hostReceipt, _ error) {
 	if by := submitterOf(c.who, in.Submitter); !job.OwnedBy(c.who.Scope, by) {
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s, and only its owner can report its results as fetched%s",
-			job.ID(), job.Submitter, fsm.OwnerAdvice(job, c.who.Scope, by))
+			job.ID(), job.Submitter, fsm.OwnerAdvice(job, c.who.Scope, by)).with(steps.ShowSelf, steps.ListOwnJobs)
 	}
 	ranks := v.Ranks(job)
 	if in.Download != "" { // it describes one rank, and another may have run on the same host earlier

@@ -9,6 +9,8 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/internal/version"
 	"rcd/model"
@@ -33,7 +35,8 @@ func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRel
 		return nil, err
 	}
 	if v.FeatureLevel() < command.LevelServed {
-		return nil, refuse(string(command.FeatureRefused), "last copies need %s; complete the upgrade, see: rc version", version.OfLevel(command.LevelServed))
+		return nil, refuse(string(command.FeatureRefused), "last copies need %s; complete the upgrade", version.OfLevel(command.LevelServed)).
+			with(steps.ShowVersions)
 	}
 	release := &command.ResultsRelease{JobRef: model.JobRef{Lease: in.Lease}, Rest: in.Rest}
 	release.Job, _ = model.ParseJobID(c.target)
@@ -76,18 +79,18 @@ func checkVersions(ctx context.Context, bundles BundleBackend, job *model.Job, v
 }
 
 // lastCopiesAdvice tells the owner of j which last copies take the most space on the controllers. It
-// returns "" if the owner has none.
-func (v *view) lastCopiesAdvice(j *model.Job) string {
+// is zero if the owner has none.
+func (v *view) lastCopiesAdvice(j *model.Job) suggest.Message {
 	owner := j.OwnerKey()
 	jobs := slices.DeleteFunc(v.LastCopies(j.Submitter), func(other *model.Job) bool { return other.OwnerKey() != owner })
 	if len(jobs) == 0 {
-		return ""
+		return suggest.Message{}
 	}
 	slices.SortStableFunc(jobs, func(a, b *model.Job) int { return cmp.Compare(v.LastCopyBytes(b), v.LastCopyBytes(a)) })
 	var largest []string
 	for _, other := range jobs[:min(len(jobs), maxNamed)] {
 		largest = append(largest, fmt.Sprintf("%s (%s)", other.ID(), textfmt.Size(v.LastCopyBytes(other))))
 	}
-	return fmt.Sprintf("the controllers keep the only copy of the results of %s; download what you need, then delete them: rc files %s --purge; to list all, run: rc files --unfetched",
-		strings.Join(largest, ", "), model.JobID(jobs[0].FirstRank()))
+	return suggest.Textf("the controllers keep the only copy of the results of %s; download what you need, then delete them",
+		strings.Join(largest, ", ")).With(steps.ListUnfetched, suggest.RC("Delete the largest", "files", model.JobID(jobs[0].FirstRank()), "--purge"))
 }

@@ -13,6 +13,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/codec"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -46,7 +47,7 @@ func (s *server) servePage(w http.ResponseWriter, r *http.Request, who auth.Iden
 	}
 	rep, err := s.retry(w, r, c, s.buildPage)
 	if errors.Is(err, error(errOutcomeUnknown)) {
-		return refuse(wire.CodeNotReady, "the leader failed while it read the results; send the request again")
+		return refuse(wire.CodeNotReady, "the leader failed while it read the results; send the request again").with(steps.ShowStatus)
 	}
 	if err != nil {
 		return err

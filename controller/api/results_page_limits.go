@@ -9,6 +9,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/internal/fair"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
 	"rcd/wire"
 )
 
@@ -19,7 +20,8 @@ const (
 	pageWait = 3 * time.Second
 )
 
-var errTooManyPages = refuse(wire.CodeOverloaded, "the controller is already sending as many results as it can; try again in a few seconds")
+var errTooManyPages = refuse(wire.CodeOverloaded, "the controller is already sending as many results as it can; try again in a few seconds").
+	with(steps.ShowLoad)
 
 // pageSlots limits the pages of results that are in a controller's memory. Unlike fair.Slots, it
 // lets a request wait: a client's next request can arrive before its previous one has freed its

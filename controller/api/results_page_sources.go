@@ -32,7 +32,7 @@ func (v *view) pageHosts(jobs []*pageJob) map[string][]*pageJob {
 		}
 		host, result := v.CheckDownload(j.job)
 		if refused := rejected(result); refused != nil {
-			j.answer.Host.Refused = &wire.Error{Code: refused.code, Message: refused.message}
+			j.answer.Host.Refused = new(refused.body())
 			continue
 		}
 		if _, known := servesPages[host]; !known {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -64,7 +64,10 @@ func (v *view) jobOfPage(id string) (*model.Job, error) {
 	if job := v.Job(number); job != nil {
 		return job, nil
 	}
-	return nil, refuse(wire.CodeNotFound, "%s", cmp.Or(v.GoneText(id), fmt.Sprintf("no such job %.40q; list jobs with rc jobs", id)))
+	if gone := v.GoneMessage(id); !gone.IsZero() {
+		return nil, refuseWith(wire.CodeNotFound, gone)
+	}
+	return nil, refuse(wire.CodeNotFound, "no such job %.40q", id).with(steps.ListJobs)
 }
 
 // refusalOfJob returns err if it concerns only one job of a page, and a retry would not help.
@@ -74,5 +77,5 @@ func refusalOfJob(err error) *wire.Error {
 	if !ok || refused.status >= http.StatusInternalServerError {
 		return nil
 	}
-	return &wire.Error{Code: refused.code, Message: refused.message}
+	return new(refused.body())
 }

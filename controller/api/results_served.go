@@ -12,6 +12,7 @@ import (
 
 	"rcd/controller/api/auth"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/relay"
@@ -72,7 +73,8 @@ func (s *server) parseServed(r *http.Request, who auth.Identity) (output, error)
 		return output{}, err
 	}
 	if who.Role != model.RoleAgent || job.State != model.JobAssigned {
-		return output{}, refuse(wire.CodeForbidden, "only the host of job %s can fetch these files, before the job runs; use rc cp", job.ID())
+		return output{}, refuse(wire.CodeForbidden, "only the host of job %s can fetch these files, before the job runs; use rc cp", job.ID()).
+			with(steps.ShowSelf)
 	}
 	layers := v.Layers(job)
 	// A request without a version asks only for the list of file names. Allow it to list all names

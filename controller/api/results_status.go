@@ -8,6 +8,7 @@ import (
 
 	"rcd/controller/api/auth"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -78,7 +79,7 @@ func (v *view) awayProblems() []wire.Problem {
 func (v *view) unstoredResults(r *http.Request, _ auth.Identity) (any, error) {
 	host := r.PathValue("id")
 	if v.Agent(host) == nil {
-		return nil, refuse(wire.CodeNotFound, "no such host %.100q; see: rc hosts", host)
+		return nil, refuse(wire.CodeNotFound, "no such host %.100q", host).with(steps.ListHosts)
 	}
 	out := []wire.UnstoredResults{}
 	for _, jobs := range []iter.Seq[*model.Job]{v.AllQueued(), slices.Values(v.Active()), v.EndedAfter(-1)} {

@@ -13,6 +13,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/fsm/command"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -76,7 +77,7 @@ func parseUnfetchedQuery(who auth.Identity, in wire.UnfetchedRequest) (q unfetch
 	isAdmin, ofOthers := who.Role == model.RoleAdmin, in.AllUsers || cmp.Or(in.User, caller) != caller
 	switch {
 	case ofOthers && !isAdmin:
-		return q, refuse(wire.CodeForbidden, "only an administrator can list the results of other users; to list yours, run: rc files --unfetched")
+		return q, refuse(wire.CodeForbidden, "only an administrator can list the results of other users").with(steps.ListUnfetched)
 	case in.AllUsers && in.User != "":
 		return q, badRequest("set either user or all_users")
 	case in.JobID != "" && !validJob:

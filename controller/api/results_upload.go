@@ -11,6 +11,8 @@ import (
 	"rcd/controller/api/eventlog"
 	"rcd/fsm/command"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -59,7 +61,8 @@ func (s *server) uploadRoutes() []route {
 	}
 }
 
-var errSaveOutside = refuse(wire.CodeForbidden, "only a job can save its results, because only it knows when they are complete; run rc save inside the job")
+var errSaveOutside = refuse(wire.CodeForbidden, "only a job can save its results, because only it knows when they are complete; run rc save inside the job").
+	with(steps.ShowSelf)
 
 func (s *server) save(ctx context.Context, c *call) (any, error) {
 	ref := auth.Job(c.who)
@@ -116,7 +119,8 @@ func (v *view) saved(j *model.Job, request uint32) (stored *wire.StoredResults, 
 		err = badRequest("job %s has no request %d to save its results; use the number in the response to the POST", j.ID(), request)
 	case request > w.Answered:
 	case w.SaveFailed != 0:
-		err = refuse(wire.CodeSaveFailed, "the results of job %s are not saved, because %s; %s", j.ID(), w.SaveFailed.Text(), v.saveAdvice(j, w.SaveFailed))
+		advice := v.saveAdvice(j, w.SaveFailed)
+		err = refuse(wire.CodeSaveFailed, "the results of job %s are not saved, because %s; %s", j.ID(), w.SaveFailed.Text(), advice.Text).with(advice.Steps...)
 	case j.WantsSavedRest():
 	default:
 		if stored = wireStored([]*model.Job{j}); stored != nil {
@@ -142,23 +146,24 @@ func addRestOfSave(stored *wire.StoredResults, w *model.Work) {
 	}
 }
 
-func (v *view) saveAdvice(j *model.Job, cause model.Unsaved) string {
+func (v *view) saveAdvice(j *model.Job, cause model.Unsaved) suggest.Message {
 	if cause == model.UnsavedShareUsed || cause == model.UnsavedNoRoom {
-		if advice := v.lastCopiesAdvice(j); advice != "" {
+		if advice := v.lastCopiesAdvice(j); !advice.IsZero() {
 			return advice
 		}
 	}
 	switch cause {
 	case model.UnsavedChanged:
-		return "save when the job writes only logs, or exclude that file with --results"
+		return suggest.Text("save when the job writes only logs, or exclude that file with --results")
 	case model.UnsavedTooLarge, model.UnsavedShareUsed:
-		return "delete old files, or narrow the results with --results"
+		return suggest.Text("delete old files, or narrow the results with --results")
 	case model.UnsavedNoRoom:
-		return "ask an administrator to raise bundle_space, or to delete old results: rc files --unfetched --all-users"
+		return suggest.Text("ask an administrator to raise bundle_space, or to delete old results").
+			With(suggest.RC("List the unfetched results of all users", "files", "--unfetched", "--all-users"))
 	case model.UnsavedUnreadable:
-		return "change its permissions, or delete it"
+		return suggest.Text("change its permissions, or delete it")
 	}
-	return "try again, and if this continues, see: rc status"
+	return suggest.Text("try again").With(steps.ShowStatus)
 }
 
 // wantedUpload authorizes a host's upload of results, returns their job, and fills in report.Job
@@ -327,7 +332,8 @@ type roomClaim struct {
 	refusal    error // if set, the upload must not begin
 }
 
-var errTooManyLastCopies = fmt.Errorf("%w: the controllers have the only copy of too many results; fetch or purge some, see: rc files --unfetched", ErrBundleShare)
+var errTooManyLastCopies = suggest.Wrap(
+	fmt.Errorf("%w: the controllers have the only copy of too many results; fetch or purge some", ErrBundleShare), steps.ListUnfetched)
 
 // claimOf decides which stored files may be deleted to make room for an authorized upload.
 func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {

@@ -21,6 +21,7 @@ import (
 	"rcd/internal/fair"
 	"rcd/internal/net/compress"
 	"rcd/internal/net/dial"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -241,13 +242,15 @@ func (s *server) handle(role model.Role, h handler, others ...model.Role) http.H
 			panic(http.ErrAbortHandler)
 		}
 		if _, exposed := r.Context().Value(connection{}).(Exposed); exposed && (who.Role == model.RoleAdmin || who.Role == model.RoleController) && err == nil {
-			err = refuse(wire.CodeForbidden, "this address is not encrypted, so administrators and controllers cannot use it; use the --listen address of the controller")
+			err = refuse(wire.CodeForbidden, "this address is not encrypted, so administrators and controllers cannot use it; use the --listen address of the controller").
+				with(steps.ShowSelf)
 		}
 		if err == nil && role != 0 && who.Role != model.RoleJob && !auth.May(who, role) && !slices.Contains(others, who.Role) {
 			err = refuse(wire.CodeForbidden,
-				"tokens with role %s cannot do this; use a token with role %s", who.Role, role)
+				"tokens with role %s cannot do this; use a token with role %s", who.Role, role).with(steps.ShowSelf)
 			if who.Role == model.RoleCaller {
-				err = refuse(wire.CodeForbidden, "tokens with role caller can only call services, at %sNAME/ or with rc forward NAME; for this, use a token with role %s", wire.ServicePrefix, role)
+				err = refuse(wire.CodeForbidden, "tokens with role caller can only call services, at %sNAME/ or with rc forward NAME; for this, use a token with role %s", wire.ServicePrefix, role).
+					with(steps.ShowSelf)
 			}
 		}
 		if err == nil {

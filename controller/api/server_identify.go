@@ -13,6 +13,7 @@ import (
 	"rcd/controller/api/peer"
 	"rcd/fsm/command"
 	"rcd/internal/auth/jobtoken"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfile"
 	"rcd/model"
 	"rcd/wire"
@@ -33,7 +34,7 @@ func (s *server) identify(r *http.Request, role model.Role) (auth.Identity, erro
 	if s.internal {
 		who, ok := peer.Caller(r.Header)
 		if !ok {
-			return auth.Identity{}, refuse(wire.CodeUnauthorized, "the forwarded request does not identify the caller")
+			return auth.Identity{}, refuse(wire.CodeUnauthorized, "the forwarded request does not identify the caller").with(steps.ShowLogin)
 		}
 		if who.Role == model.RoleJob {
 			return s.admitJob(r, who)
@@ -53,7 +54,8 @@ func (s *server) identify(r *http.Request, role model.Role) (auth.Identity, erro
 		secret = r.URL.Query().Get("token")
 	case inURL:
 		return auth.Identity{}, refuse(wire.CodeUnauthorized,
-			"this controller accepts no tokens in URLs; send Authorization: Bearer TOKEN, or start it with --events-token-in-url")
+			"this controller accepts no tokens in URLs; send Authorization: Bearer TOKEN, or start it with --events-token-in-url").
+			with(steps.ShowLogin)
 	default:
 		secret = ""
 	}
@@ -80,14 +82,16 @@ func (s *server) identify(r *http.Request, role model.Role) (auth.Identity, erro
 		who, ok = find(secret)
 	}
 	if !ok && role == 0 {
-		return auth.Identity{}, refuse(wire.CodeUnauthorized, "%s", invalidJoinCode)
+		return auth.Identity{}, refuse(wire.CodeUnauthorized, "%s", invalidJoinCode).with(steps.ShowLogin)
 	}
 	if !ok && s.isCall(r) {
 		return auth.Identity{}, refuse(wire.CodeUnauthorized, "the token is missing, invalid, revoked or expired; "+
-			"send an rc token as the API key (Authorization: Bearer TOKEN, or X-Api-Key), or for a browser run rc forward with the name of the service")
+			"send an rc token as the API key (Authorization: Bearer TOKEN, or X-Api-Key), or for a browser run rc forward with the name of the service").
+			with(steps.ShowLogin)
 	}
 	if !ok {
-		return auth.Identity{}, refuse(wire.CodeUnauthorized, "the token is missing, invalid, revoked or expired; set RC_TOKEN, or run rc login with a join code from an administrator")
+		return auth.Identity{}, refuse(wire.CodeUnauthorized, "the token is missing, invalid, revoked or expired; set RC_TOKEN, or run rc login with a join code from an administrator").
+			with(steps.ShowLogin)
 	}
 	who.Address = addressOf(r.RemoteAddr)
 	return who, nil
@@ -106,7 +110,7 @@ func addressOf(remote string) string {
 	return ip.Unmap().WithZone("").String()
 }
 
-var errRevoked = refuse(wire.CodeUnauthorized, "the token was revoked or has expired; get a new one from an administrator")
+var errRevoked = refuse(wire.CodeUnauthorized, "the token was revoked or has expired; get a new one from an administrator").with(steps.ShowLogin)
 
 // watched returns a copy of r whose context is canceled when the caller's token becomes invalid.
 func watched(a *auth.Access, r *http.Request, who auth.Identity) (_ *http.Request, done func()) {

@@ -14,6 +14,7 @@ import (
 	"rcd/controller/turns"
 	"rcd/internal/net/overload"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -116,7 +117,7 @@ func (r *Reads) Overload() (rejected int, users []UserReads) {
 
 var errTooManyReads = refuse(wire.CodeOverloaded,
 	"the controller is receiving more reads than it can serve; try again in a few seconds, "+
-		"and if a script polls in a loop, add a pause or use rc wait")
+		"and if a script polls in a loop, add a pause or use rc wait").with(steps.ShowLoad)
 
 // turnKey is the context key for an HTTP request's handle in the limiter for concurrent reads, a
 // *turns.Request.

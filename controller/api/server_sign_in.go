@@ -14,6 +14,8 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/fsm/command"
 	"rcd/internal/net/progress"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -90,13 +92,14 @@ func (s *server) handleAnonymous(h handler) http.HandlerFunc {
 }
 
 func noIssuer(name string) error {
-	return refuse(wire.CodeNotFound, "the cluster has no issuer %q; an administrator can list issuers and their links with: rc issuer", oneLine(name, maxShownText))
+	return refuse(wire.CodeNotFound, "the cluster has no issuer %q", oneLine(name, maxShownText)).
+		with(suggest.RC("An administrator can list the issuers and their links", "issuer"))
 }
 
 func (s *server) showProvider(w http.ResponseWriter, r *http.Request, _ auth.Identity) error {
 	v, err := s.viewWithin(r.Context(), statusWithin, ReadOptions{})
 	if err != nil {
-		return refuse(wire.CodeNoLeader, "this controller has no leader; try again")
+		return refuse(wire.CodeNoLeader, "this controller has no leader; try again").with(steps.ShowPeers)
 	}
 	issuer := v.Issuer(r.PathValue("id"))
 	if issuer == nil {
@@ -170,7 +173,7 @@ func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in
 		return nil, "", refused
 	}
 	if in.Name != "" && in.Name != name {
-		return nil, "", refuse(wire.CodeUnauthorized, "the ID token now belongs to %s; sign in again with: rc login", name)
+		return nil, "", refuse(wire.CodeUnauthorized, "the ID token now belongs to %s", name).with(steps.SignInAgain)
 	}
 	return b, name, nil
 }
@@ -192,13 +195,14 @@ func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignI
 	if errors.Is(err, ErrIssuerUnavailable) {
 		return claims, refuse(wire.CodeIssuerUnavailable, "%s; try again later, or ask an administrator", textfmt.Ellipsis(err.Error(), reasonBytes))
 	} else if err != nil {
-		return claims, refuse(wire.CodeUnauthorized, "the ID token was refused: %s", textfmt.Ellipsis(err.Error(), reasonBytes))
+		return claims, refuse(wire.CodeUnauthorized, "the ID token was refused: %s", textfmt.Ellipsis(err.Error(), reasonBytes)).
+			with(steps.ShowLogin)
 	}
 	for _, name := range names[:len(issuer.Require)] {
 		accepted := slices.DeleteFunc(slices.Clone(issuer.Require), func(condition string) bool { return !strings.HasPrefix(condition, name+"=") })
 		if !slices.ContainsFunc(accepted, func(condition string) bool { return slices.Contains(claims.Values, condition) }) {
 			return claims, refuse(wire.CodeForbidden, "this cluster requires %s, which %s does not state for %s; ask its administrators",
-				strings.Join(accepted, " or "), issuer.URL, cmp.Or(oneLine(claims.Name, maxShownText), "you"))
+				strings.Join(accepted, " or "), issuer.URL, cmp.Or(oneLine(claims.Name, maxShownText), "you")).with(steps.ShowSelf)
 		}
 	}
 	return claims, nil

@@ -13,6 +13,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/text/nearest"
 	"rcd/internal/text/oldtext"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -236,9 +237,9 @@ func (v *view) service(name string) (*model.Service, error) {
 		names = append(names, s.Name)
 	}
 	if meant := nearest.Word(name, names); meant != "" {
-		return nil, refuse(wire.CodeNotFound, "no such service %.50q; did you mean %q?", name, meant)
+		return nil, refuse(wire.CodeNotFound, "no such service %.50q; did you mean %q?", name, meant).with(steps.ListServices)
 	}
-	return nil, refuse(wire.CodeNotFound, "no such service %.50q; list services with rc service list", name)
+	return nil, refuse(wire.CodeNotFound, "no such service %.50q", name).with(steps.ListServices)
 }
 
 func (v *view) listServices(_ *http.Request, who auth.Identity) (any, error) {

@@ -16,6 +16,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/fair"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/relay/session"
 	"rcd/wire"
@@ -133,8 +134,9 @@ func (s *server) call(w http.ResponseWriter, r *http.Request, who auth.Identity,
 	if caller := auth.Job(who); caller != nil && refused != nil && refused.Code == wire.CodeServiceUnavailable {
 		if device := s.heldByCaller(r.Context(), name, *caller); device != "" {
 			explained := *refused
-			explained.Message += fmt.Sprintf(", or run the caller with --no-gpu: the calling job %s itself has %s, which the service could use",
+			advice := fmt.Sprintf(", or run the caller with --no-gpu: the calling job %s itself has %s, which the service could use",
 				model.JobID(caller.Job), device)
+			explained.Message = suggest.Detach(refused.Message, refused.Steps).Within("", advice).String()
 			return &explained, nil
 		}
 	}
@@ -176,7 +178,8 @@ func (s *server) refuseCall(w http.ResponseWriter, r *http.Request, refused *wir
 	if refused.RetryAfterS > 0 {
 		w.Header().Set("Retry-After", strconv.FormatInt(refused.RetryAfterS, 10))
 	}
-	return s.sendCallError(w, r, cmp.Or(callStatuses[refused.Code], statusOf(refused.Code)), wire.Error{Code: refused.Code, Message: refused.Message})
+	return s.sendCallError(w, r, cmp.Or(callStatuses[refused.Code], statusOf(refused.Code)),
+		wire.Error{Code: refused.Code, Message: refused.Message, Steps: refused.Steps})
 }
 
 // sendCallError responds to a request for a service with an error from rc. A header marks the
@@ -210,7 +213,7 @@ func (c gatewayCluster) Wake(ctx context.Context, service string) error {
 	}
 	result, _, err := c.s.backend.Propose(ctx, cmd)
 	if refused := rejected(result); err == nil && refused != nil {
-		return errors.New(refused.message)
+		return refused.explanation().Err()
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/controller/api/auth"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -42,7 +43,7 @@ func (s *server) ifReplaying(code string) error {
 	if leader := s.backend.Leader().ID; leader != "" && leader != id {
 		next = "use another controller until it has finished"
 	}
-	return replayError{refuse(code, "controller %s is replaying its log (%s); %s", id, progress, next)}
+	return replayError{refuse(code, "controller %s is replaying its log (%s); %s", id, progress, next).with(steps.ShowReplay)}
 }
 
 // loadProblems reports overloaded controllers, replaying controllers and repeated elections. The

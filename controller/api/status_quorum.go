@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/text/steps"
 	"rcd/wire"
 )
 
@@ -44,13 +45,14 @@ func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
 	}
 	if len(missing) == 0 || wire.QuorumOf(peers, "").Kept() || slices.ContainsFunc(peers, isElecting) {
 		if stalled, why := stalledElections(peers); stalled != "" && !waitsForReplay(peers) {
-			return refuse(wire.CodeNoLeader, "%s cannot %s, because %s", s.NodeID, action, stalled+why)
+			return refuse(wire.CodeNoLeader, "%s cannot %s, because %s", s.NodeID, action, stalled+why).with(steps.ShowPeers)
 		}
 		return errNoLeader
 	}
 	if old, found := findPeer(peers, func(p wire.RaftPeer) bool { return p.Voter && p.TooOld }); found {
-		return refuse(wire.CodeNoLeader, "%s is waiting for a quorum to %s, and refuses controllers that are too old: %s", s.NodeID, action, tooOldText(old))
+		return refuse(wire.CodeNoLeader, "%s is waiting for a quorum to %s, and refuses controllers that are too old: %s", s.NodeID, action, tooOldText(old)).
+			with(steps.ShowPeers)
 	}
 	return refuse(wire.CodeNoLeader, "%s is waiting for a quorum to %s; start or reconnect the missing controllers: %s",
-		s.NodeID, action, strings.Join(missing, ", "))
+		s.NodeID, action, strings.Join(missing, ", ")).with(steps.ShowPeers)
 }

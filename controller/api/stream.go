@@ -19,6 +19,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/controller/api/peer"
 	"rcd/controller/turns"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/relay"
@@ -81,7 +82,7 @@ func (s *server) parseOutput(r *http.Request, who auth.Identity) (output, error)
 	}
 	if job.Stdio.Attached() {
 		return output{}, refuse(wire.CodeLogsNotStored,
-			"%s has an attached %s, so its output is not stored; use rc attach", job.ID(), job.Stdio)
+			"%s has an attached %s, so its output is not stored", job.ID(), job.Stdio).with(suggest.RC("Attach to it", "attach", job.ID()))
 	}
 	if err := v.checkStream(who, job, "", false); err != nil {
 		return output{}, err
@@ -226,7 +227,7 @@ func (s *server) openRemote(ctx, life context.Context, leader Leader, who auth.I
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxForwardedAnswer)).Decode(&refused); err != nil {
 		return nil, err
 	}
-	return nil, &refusal{status: resp.StatusCode, code: refused.Code, message: refused.Message}
+	return nil, forwardedRefusal(resp.StatusCode, refused.Code, refused.Message, refused.Steps)
 }
 
 // copyLogs writes the output of a job and marks missing parts.

@@ -12,6 +12,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -76,7 +77,7 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 	}
 	if len(result.Jobs) == 0 {
 		return nil, refuse(wire.CodeNotFound,
-			"the job for this request ID has been deleted; submit again with a new ID")
+			"the job for this request ID has been deleted; submit again with a new ID").with(steps.ListJobs)
 	}
 	out := wireJob(c.who, result.Jobs[0])
 	out.Cards = s.cardsAfterSubmit(ctx, result.Jobs[0])
@@ -106,7 +107,7 @@ func (s *server) checkAnyGPU(ctx context.Context, in wire.SubmitRequest, request
 	if v.repeats(requests) || v.HasLabel(anyGPU) {
 		return nil
 	}
-	return refuse(string(command.NoMatchingDevice), "no registered device matches %q; see: rc devices", anyGPU)
+	return refuse(string(command.NoMatchingDevice), "no registered device matches %q", anyGPU).with(steps.ListDevices)
 }
 
 // repeats reports whether the lease table has accepted one of the requests before.
@@ -278,7 +279,7 @@ func (c *call) batchSpecs(in wire.BatchRequest) (*command.JobEnqueue, error) {
 		one.IdempotencyKey = in.IdempotencyKey
 		spec, err := c.jobSpec(one)
 		if refused, ok := errors.AsType[*refusal](err); ok {
-			return nil, refuse(refused.code, "job %d of the array: %s", i+1, refused.message)
+			return nil, refuse(refused.code, "job %d of the array: %s", i+1, refused.message).with(refused.steps...)
 		}
 		body.Jobs = append(body.Jobs, spec)
 	}
@@ -341,7 +342,8 @@ func checkOwner(who auth.Identity, job *model.Job, submitter string) error {
 	if who.Role == model.RoleAdmin || job.OwnedBy(who.Scope, submitterOf(who, submitter)) {
 		return nil
 	}
-	return refuse(string(command.NotJobOwner), "%s", fsm.NotOwnerAs(job, who.Scope, submitterOf(who, submitter)))
+	return refuse(string(command.NotJobOwner), "%s", fsm.NotOwnerAs(job, who.Scope, submitterOf(who, submitter))).
+		with(steps.ShowSelf, steps.ListOwnJobs)
 }
 
 func howEnded(job *model.Job) string {

@@ -10,6 +10,7 @@ import (
 	"rcd/controller/api/eventlog"
 	"rcd/fsm/command"
 	"rcd/internal/text/oldtext"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -56,8 +57,8 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who auth.Identity) 
 			return s.send(w, v.reply(w, out))
 		}
 		if len(out.Gaps) > 0 {
-			return refuse(wire.CodeNotFound, "%s has left the history, and %s lacks %s; try another controller with --node, or list jobs with rc jobs",
-				out.ID, s.NodeID, out.Gaps[len(out.Gaps)-1])
+			return refuse(wire.CodeNotFound, "%s has left the history, and %s lacks %s; try another controller with --node",
+				out.ID, s.NodeID, out.Gaps[len(out.Gaps)-1]).with(steps.ListJobs)
 		}
 	}
 	job, err := v.job(out.ID)

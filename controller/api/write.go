@@ -128,7 +128,7 @@ func (s *server) write(route route) handler {
 			w.Header().Set(wire.HeaderRequestID, c.key)
 			if c.generated {
 				err = refuse(errOutcomeUnknown.code,
-					"%s (the controller generated the key %s)", msgOutcomeUnknown, c.key)
+					"%s (the controller generated the key %s)", msgOutcomeUnknown, c.key).with(errOutcomeUnknown.steps...)
 			}
 		}
 		if err != nil {

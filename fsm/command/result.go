@@ -1,6 +1,9 @@
 package command
 
-import "rcd/model"
+import (
+	"rcd/internal/text/suggest"
+	"rcd/model"
+)
 
 // Code is the reason of a rejection; empty means accepted. The API returns the same codes where it
 // has them.
@@ -67,7 +70,10 @@ const (
 // scheduling at the end of the entry.
 type Result struct {
 	Code    Code
-	Message string // what happened and what to do; empty if accepted
+	Message string // what happened and what to do, without Steps; empty if accepted
+	// Steps are the commands that a user can run after a rejection. They are not stored, so they can
+	// change without a feature level.
+	Steps []suggest.Step
 	// Jobs are the jobs that the command created or named, after scheduling. For a repeated request
 	// they are the jobs of the first request, in their current state.
 	Jobs []*model.Job
@@ -88,6 +94,9 @@ type Result struct {
 	// Service is the service that the command has named; nil if it does not exist.
 	Service *model.Service
 }
+
+// Explanation returns the message of a rejection with its steps.
+func (r Result) Explanation() suggest.Message { return suggest.Text(r.Message).With(r.Steps...) }
 
 // KillOutcome is the outcome of an accepted job.kill.
 type KillOutcome uint8

@@ -173,6 +173,7 @@ var layers = map[string]int{
 	"internal/text/gpumodel":  1,
 	"internal/text/nearest":   1,
 	"internal/text/oldtext":   3,
+	"internal/text/steps":     2,
 	"internal/text/suggest":   1,
 	"internal/text/textfile":  0,
 	"internal/text/textfmt":   0,
@@ -249,7 +250,7 @@ var owners = map[string][]string{
 // pure contains the packages of the replicated state machine. Only their own source is checked, not
 // that of their imports.
 var pure = []string{"fsm", "fsm/command", "scheduler", "model", "model/selector",
-	"internal/text/textfmt", "internal/text/suggest", "internal/text/typed", "internal/fair", "internal/sorted", "internal/auth/jobtoken"}
+	"internal/text/textfmt", "internal/text/steps", "internal/text/suggest", "internal/text/typed", "internal/fair", "internal/sorted", "internal/auth/jobtoken"}
 
 // displayFiles are the prefixes of the files of fsm that only explain the state.
 var displayFiles = []string{"explain", "forecast", "listing", "survey", "why"}

@@ -13,6 +13,8 @@ import (
 
 	"rcd/fsm"
 	"rcd/internal/fair"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/relay/session"
 	"rcd/wire"
@@ -80,12 +82,15 @@ func Permitted(table *fsm.View, name string, caller wire.ServiceCaller) (*model.
 	s := table.Service(name)
 	switch {
 	case s == nil:
-		return nil, refusal(wire.CodeNotFound, 0, "there is no service %.50q; list the services with rc service list", name)
+		return nil, withStep(refusal(wire.CodeNotFound, 0, "there is no service %.50q", name),
+			steps.ListServices)
 	case caller.Scope == s.Identity, slices.Contains(s.Share, model.ShareAll):
 	case caller.Name == "":
-		return nil, refusal(wire.CodeForbidden, 0, "service %q is not shared with all, and a token from RC_TOKENS has no name; use a named token, or ask %s for --share all", name, s.Spec.Submitter)
+		return nil, withStep(refusal(wire.CodeForbidden, 0, "service %q is not shared with all, and a token from RC_TOKENS has no name; use a named token, or ask %s for --share all", name, s.Spec.Submitter),
+			steps.ShowSelf)
 	case !slices.Contains(s.Share, caller.Name):
-		return nil, refusal(wire.CodeForbidden, 0, "service %q is not shared with %s; ask %s to set it with --share %s", name, caller.Name, s.Spec.Submitter, caller.Name)
+		return nil, withStep(refusal(wire.CodeForbidden, 0, "service %q is not shared with %s; ask %s to set it with --share %s", name, caller.Name, s.Spec.Submitter, caller.Name),
+			steps.ShowSelf)
 	}
 	return s, nil
 }
@@ -94,9 +99,17 @@ func refusal(code string, retryAfter time.Duration, format string, args ...any) 
 	return &wire.ServiceRefusal{Code: code, Message: fmt.Sprintf(format, args...), RetryAfterS: int64((retryAfter + time.Second - 1) / time.Second)}
 }
 
+// withStep adds the command that the caller can run next to a refusal without one, and returns r.
+func withStep(r *wire.ServiceRefusal, next suggest.Step) *wire.ServiceRefusal {
+	r.Message, r.Steps = suggest.Text(r.Message).With(next).String(), []wire.Step{next}
+	return r
+}
+
 var (
-	errTooMany = refusal(wire.CodeOverloaded, time.Second,
-		"too many requests for services are open, so this one was not sent; close some of yours, or try again in a few seconds")
-	errNoLeader = refusal(wire.CodeNoLeader, time.Second,
-		"this controller has no connection to a leader, so the request was not sent; try again in a few seconds, or use another controller")
+	errTooMany = withStep(refusal(wire.CodeOverloaded, time.Second,
+		"too many requests for services are open, so this one was not sent; close some of yours, or try again in a few seconds"),
+		steps.ShowLoad)
+	errNoLeader = withStep(refusal(wire.CodeNoLeader, time.Second,
+		"this controller has no connection to a leader, so the request was not sent; try again in a few seconds, or use another controller"),
+		steps.ShowPeers)
 )

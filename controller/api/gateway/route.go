@@ -10,6 +10,7 @@ import (
 
 	"rcd/fsm"
 	"rcd/internal/clock"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/relay/session"
 	"rcd/wire"
@@ -197,7 +198,8 @@ func outOfService(s *model.Service) *wire.ServiceRefusal {
 	} else if s.State != model.ServiceStopped {
 		return nil
 	}
-	return refusal(wire.CodeServiceUnavailable, 0, "service %q %s; its owner %s can start it with rc service start %s", s.Name, what, s.Spec.Submitter, s.Name)
+	return withStep(refusal(wire.CodeServiceUnavailable, 0, "service %q %s; its owner %s can start it", s.Name, what, s.Spec.Submitter),
+		suggest.RC("Start it", "service", "start", s.Name))
 }
 
 // runningJob returns the running job that handles a service's requests, or nil. Only the job's host

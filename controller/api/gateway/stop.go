@@ -3,6 +3,7 @@ package gateway
 import (
 	"time"
 
+	"rcd/internal/text/steps"
 	"rcd/wire"
 )
 
@@ -14,10 +15,10 @@ const (
 	stopPoll = 50 * time.Millisecond
 )
 
-var errStopping = &wire.ServiceRefusal{
+var errStopping = withStep(&wire.ServiceRefusal{
 	Code: wire.CodeNoLeader, RetryAfterS: 1, Stopping: true,
 	Message: "this controller is stopping, so the request was not sent; use another controller, or try again in a few seconds",
-}
+}, steps.ShowPeers)
 
 // Finish begins a graceful shutdown. It rejects all requests that have not yet been delivered to a
 // service's host, and waits up to stopTimeout for the delivered ones to complete.
