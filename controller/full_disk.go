@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"rcd/controller/diskcause"
 	"rcd/fsm/command"
 	"rcd/internal/net/localsock"
 	"rcd/internal/text/steps"
@@ -91,7 +92,7 @@ func submitterOf(body any) string {
 func (c *Controller) fullDiskAlarm(since time.Time) wire.Alarm {
 	next, details := "Free space on that disk", ""
 	if d, cause := c.ownDiskCause(); d != nil {
-		next, details = cause.text(), "rc describe "+d.hosts[0]
+		next, details = cause.Text(), "rc describe "+d.hosts[0]
 	}
 	alarm := newAlarm(wire.AlarmDiskFull, since, "controller "+c.config.NodeID+" accepts no new jobs",
 		fmt.Sprintf(", because the disk of %s is full. %s", c.config.DataDir, next))
@@ -116,7 +117,7 @@ func groupByFullDisk(alarms []wire.Alarm, controller string) {
 // full. reader is the submitter. Unlike the alarm, the message says who can free space, and how.
 func (c *Controller) fullDiskTextFor(reader string) suggest.Message {
 	if d, cause := c.ownDiskCause(); d != nil {
-		return cause.remedyFor(reader, d.hosts[0]).Within(c.refusesJobsText()+cause.text()+". ", "")
+		return cause.RemedyFor(reader, d.hosts[0]).Within(c.refusesJobsText()+cause.Text()+". ", "")
 	}
 	return suggest.Text(c.refusesJobsText() + freeOwnDisk).With(steps.ShowStatus)
 }
@@ -129,14 +130,14 @@ func (c *Controller) refusesJobsText() string {
 
 // ownDiskCause returns this controller's disk as a GPU host on the same machine reports it. The
 // disk is nil if there is no such host, or no user is responsible for the lack of space.
-func (c *Controller) ownDiskCause() (*lowDisk, diskCause) {
+func (c *Controller) ownDiskCause() (*lowDisk, diskcause.Cause) {
 	view := c.machine.View()
 	for _, d := range lowDisks(c.hub.Contacts(), view) {
-		if cause := causeOf(d.Disk, view.Job); d.is(c.node.DiskID()) && cause.use.User != "" {
+		if cause := diskcause.Of(d.Disk, view.Job); d.is(c.node.DiskID()) && cause.User() != "" {
 			return d, cause
 		}
 	}
-	return nil, diskCause{}
+	return nil, diskcause.Cause{}
 }
 
 // socketRetry is the pause between two attempts to create the socket on a full disk.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/controller/diskcause"
 	"rcd/fsm"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
@@ -149,7 +150,7 @@ func (d *lowDisk) alarm(jobs func(uint64) *model.Job) wire.Alarm {
 	if len(d.hosts) == 1 {
 		alarm.Host = d.hosts[0]
 	}
-	if cause := causeOf(d.Disk, jobs).mainText(); cause != "" {
+	if cause := diskcause.Of(d.Disk, jobs).MainText(); cause != "" {
 		alarm.Message += ". " + cause
 	}
 	return alarm
@@ -202,13 +203,13 @@ func (c *Controller) DiskWarning(user string) string {
 func userWarnings(disks []*lowDisk, jobs func(uint64) *model.Job) map[string]string {
 	warnings := map[string]string{}
 	for _, d := range disks {
-		c := causeOf(d.Disk, jobs)
+		c := diskcause.Of(d.Disk, jobs)
 		// Warn only if the disk was measured. Otherwise only the largest job is known, and volumes
 		// or other files may use more space than that job.
-		if user := c.use.User; user != "" && d.Space != nil && warnings[user] == "" {
-			kind, bytes := c.largestKind()
+		if user := c.User(); user != "" && d.Space != nil && warnings[user] == "" {
+			kind, bytes := c.LargestKind()
 			warnings[user] = fmt.Sprintf("%s, and you are its largest user, with %s of %s. %s",
-				d.conditionText(), textfmt.Size(bytes), kind, c.ownerAdvice(d.hosts[0]))
+				d.conditionText(), textfmt.Size(bytes), kind, c.OwnerAdvice(d.hosts[0]))
 		}
 	}
 	return warnings

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/controller/diskcause"
 	"rcd/model"
 	"rcd/relay/session"
 	"rcd/wire"
@@ -157,7 +158,7 @@ func TestStorageNamesTheOwnersOfResultsAtRisk(t *testing.T) {
 func TestOnlyTheOwnerOfAJobIsToldHowToDeleteItsFiles(t *testing.T) {
 	disk := wire.Disk{Cleanup: &wire.DiskCleanup{Largest: &wire.DiskJob{JobID: "j-7", Bytes: megabyte}}}
 	for reader, want := range map[string]bool{"bob": true, "ann": false, "": false} {
-		if text := causeOf(disk, bobsCluster{}.Job).remedyFor(reader, "box").String(); strings.Contains(text, "rc files j-7 --delete") != want {
+		if text := diskcause.Of(disk, bobsCluster{}.Job).RemedyFor(reader, "box").String(); strings.Contains(text, "rc files j-7 --delete") != want {
 			t.Errorf("%q reads %q", reader, text)
 		}
 	}

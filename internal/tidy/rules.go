@@ -72,6 +72,7 @@ var layers = map[string]int{
 	"controller/bundling":     7,
 	"controller/copies":       4,
 	"controller/copying":      7,
+	"controller/diskcause":    3,
 	"controller/idtoken":      7,
 	"controller/offline":      7,
 	"controller/turns":        0,

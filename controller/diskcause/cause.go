@@ -1,4 +1,6 @@
-package controller
+// Package diskcause decides who or what fills a disk of a GPU host, and words the advice for its
+// users. It only interprets a host's report: it reads no disk and deletes nothing. Start with Of.
+package diskcause
 
 import (
 	"fmt"
@@ -13,8 +15,8 @@ import (
 // No user is blamed for a full disk if rc's data is less than 1/causeShare of the used space.
 const causeShare = 10
 
-// diskCause describes what is using the space on a disk.
-type diskCause struct {
+// Cause describes what is using the space on a disk.
+type Cause struct {
 	size int64 // of the disk, or 0 if it is unknown
 	// use is the disk usage of the user with the most data. use.User is empty if that user is
 	// unknown or has too little data to matter.
@@ -35,11 +37,12 @@ type diskCause struct {
 	unowned int64
 }
 
-func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
+// Of returns the cause of the lack of space on d. jobs returns the job with a number, or nil.
+func Of(d wire.Disk, jobs func(uint64) *model.Job) Cause {
 	if d.Space != nil && d.Space.LowInodes { // sizes do not show who uses the most inodes
-		return diskCause{}
+		return Cause{}
 	}
-	c := diskCause{partial: d.Partial}
+	c := Cause{partial: d.Partial}
 	var known int64
 	for _, u := range d.Usage {
 		known += u.Bytes()
@@ -82,7 +85,7 @@ func causeOf(d wire.Disk, jobs func(uint64) *model.Job) diskCause {
 
 // blameJob records j, the job that d.Cleanup.Largest identifies, as the cause. If j wrote to
 // volumes and has ended, it records only the volumes.
-func (c *diskCause) blameJob(j *model.Job, d wire.Disk) {
+func (c *Cause) blameJob(j *model.Job, d wire.Disk) {
 	bytes := d.Cleanup.Largest.Bytes
 	if !d.Cleanup.InVolumes {
 		c.use, c.job, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, d.Cleanup.Outside
@@ -116,10 +119,13 @@ func unownedBytes(usage []wire.StorageUse) int64 {
 	return usage[len(usage)-1].Bytes()
 }
 
-func (c diskCause) isRunning() bool { return c.job != nil && !c.job.State.Terminal() }
+// User returns the user with the most data, or "" if no user is responsible.
+func (c Cause) User() string { return c.use.User }
 
-// largestKind returns the kind of data, such as volumes, of which the user has the most.
-func (c diskCause) largestKind() (kind string, bytes int64) {
+func (c Cause) isRunning() bool { return c.job != nil && !c.job.State.Terminal() }
+
+// LargestKind returns the kind of data, such as volumes, of which the user has the most.
+func (c Cause) LargestKind() (kind string, bytes int64) {
 	switch u := c.use; {
 	case u.VolumeBytes >= max(u.ResultBytes, u.EnvironmentBytes):
 		return wire.HoldsVolumes, u.VolumeBytes
@@ -129,12 +135,12 @@ func (c diskCause) largestKind() (kind string, bytes int64) {
 	return wire.HoldsEnvironments, c.use.EnvironmentBytes
 }
 
-// mainText returns a sentence about what takes the most space, or "" if that is unknown. A job
+// MainText returns a sentence about what takes the most space, or "" if that is unknown. A job
 // that is still writing comes first.
-func (c diskCause) mainText() string {
+func (c Cause) MainText() string {
 	switch {
 	case c.isRunning():
-		return c.text()
+		return c.Text()
 	case c.other > 0 && c.partial:
 		return "rc has not yet attributed " + partOfDisk(c.other, c.size)
 	case c.other > 0:
@@ -142,14 +148,14 @@ func (c diskCause) mainText() string {
 	case c.unowned > 0:
 		return "Results and environments whose owners are unknown use " + partOfDisk(c.unowned, c.size)
 	case c.use.User != "":
-		return c.text()
+		return c.Text()
 	}
 	return ""
 }
 
-// text returns a sentence about the data of the largest user, who must be known.
-func (c diskCause) text() string {
-	kind, bytes := c.largestKind()
+// Text returns a sentence about the data of the largest user, who must be known.
+func (c Cause) Text() string {
+	kind, bytes := c.LargestKind()
 	amount := partOfDisk(bytes, c.size)
 	switch {
 	case c.job == nil:
@@ -180,9 +186,9 @@ func partOfDisk(bytes, size int64) string {
 
 var listVolumes = suggest.RC("List your volumes", "volume", "list", "--all")
 
-// ownerAdvice tells the user with the most data on the disk how to list that data.
-func (c diskCause) ownerAdvice(host string) suggest.Message {
-	switch kind, _ := c.largestKind(); {
+// OwnerAdvice tells the user with the most data on the disk how to list that data.
+func (c Cause) OwnerAdvice(host string) suggest.Message {
+	switch kind, _ := c.LargestKind(); {
 	case c.job != nil && c.outside:
 		return suggest.Textf("%s writes these files outside its job directory", c.job.ID()).With(steps.ShowJob(c.job.ID()))
 	case c.job != nil && !c.inVolumes:
@@ -195,16 +201,16 @@ func (c diskCause) ownerAdvice(host string) suggest.Message {
 	return suggest.Text("The host deletes an environment once no job uses it").With(suggest.RC("See the usage", "describe", host))
 }
 
-// remedyFor returns advice on freeing space on host's full disk, addressed to the user named by
+// RemedyFor returns advice on freeing space on host's full disk, addressed to the user named by
 // reader. Only a job's owner is shown the commands that delete the job's files.
-func (c diskCause) remedyFor(reader, host string) suggest.Message {
+func (c Cause) RemedyFor(reader, host string) suggest.Message {
 	switch owner := c.use.User; {
 	case reader != owner && c.isRunning():
 		return suggest.Textf("Ask %s to stop it and free space", owner).With(suggest.RC("An administrator can also stop it", "kill", c.job.ID()))
 	case reader != owner:
 		return suggest.Textf("Ask %s to free space", owner).With(steps.ShowStatus)
 	case c.job == nil:
-		return c.ownerAdvice(host)
+		return c.OwnerAdvice(host)
 	}
 	stop := suggest.RC("Stop it", "kill", c.job.ID())
 	deleteFiles := func(label string) suggest.Step { return suggest.RC(label, "files", c.job.ID(), "--delete") }
