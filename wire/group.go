@@ -80,3 +80,11 @@ type GroupRemoved struct {
 func (g Group) AllMembers() []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Members, g.SignedIn))))
 }
+
+// GuestsOf returns the guests that a group admits, given its model.Group.NoGuests.
+func GuestsOf(none bool) Guests {
+	if none {
+		return GuestsNone
+	}
+	return GuestsPreemptible
+}

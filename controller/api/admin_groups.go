@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/fsm/command"
 	"rcd/internal/text/steps"
 	"rcd/internal/version"
@@ -58,7 +59,7 @@ func (s *server) viewAtLevel(ctx context.Context, level uint32, feature string) 
 // group.
 func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (any, error) {
 	if !slices.Contains([]wire.Guests{"", wire.GuestsPreemptible, wire.GuestsNone}, in.Guests) {
-		return nil, badRequest("guests is %q; use %s or %s", oneLine(string(in.Guests), maxShownText), wire.GuestsPreemptible, wire.GuestsNone)
+		return nil, badRequest("guests is %q; use %s or %s", logtext.OneLine(string(in.Guests), logtext.MaxShownText), wire.GuestsPreemptible, wire.GuestsNone)
 	}
 	body := &command.GroupSet{Name: c.target, SetGuests: in.Guests != "", NoGuests: in.Guests == wire.GuestsNone}
 	if in.Members != nil {
@@ -135,7 +136,7 @@ func (v *view) submitters(who auth.Identity) map[string]bool {
 // groupView converts a group to its API form. submitters is the set of users who can submit jobs.
 // Members outside that set are listed in WithoutToken, unless the set is nil.
 func (v *view) groupView(g *model.Group, submitters map[string]bool) wire.Group {
-	out := wire.Group{Name: g.Name, Members: append([]string{}, g.Members...), Hosts: append([]string{}, g.Hosts...), Guests: guestsOf(g.NoGuests)}
+	out := wire.Group{Name: g.Name, Members: append([]string{}, g.Members...), Hosts: append([]string{}, g.Hosts...), Guests: wire.GuestsOf(g.NoGuests)}
 	out.Issuer, out.Claim, out.SignedIn = g.Issuer, g.Claim, g.SignedIn
 	for _, host := range g.Hosts {
 		if v.Agent(host) == nil {
@@ -173,13 +174,6 @@ func accountOf(who auth.Identity) string {
 func (v *view) isForeign(host string, who auth.Identity) bool {
 	g := v.GroupOf(host)
 	return g != nil && who.Role != model.RoleViewer && !g.Has(accountOf(who))
-}
-
-func guestsOf(none bool) wire.Guests {
-	if none {
-		return wire.GuestsNone
-	}
-	return wire.GuestsPreemptible
 }
 
 func (v *view) foreignJob(j *model.Job) wire.ForeignJob {

@@ -142,25 +142,6 @@ func TestTheSoftQuotaAndTheHardLimitAreIndependent(t *testing.T) {
 	})
 }
 
-func TestTheLogAndTheAuditShowWhatWasSet(t *testing.T) {
-	for _, row := range []struct {
-		body         any
-		text, target string
-	}{
-		{&command.QuotaSet{User: "ann", KeepDevices: true, SetMax: true}, "set ann's hard limit to 0 devices", "ann max=0"},
-		{&command.QuotaSet{User: "ann", Off: true, MaxOff: true}, "removed ann's quota, and removed ann's hard limit", "ann devices=off max=off"},
-		{&command.GroupSet{Name: "v", SetGuests: true, SetHosts: true}, `set group v guests=preemptible hosts=""`, `v guests=preemptible hosts=""`},
-		{&command.GroupSet{Name: "v", SetMembers: true, Members: []string{"a", "b"}}, "set group v members=a,b", "v members=a,b"},
-		{&command.GroupRemove{Name: "v"}, "removed group v", "v"},
-	} {
-		text, _ := requestedBy(row.body, nil)
-		target, _ := targetOf(command.Command{Body: row.body})
-		if text != row.text || target != row.target {
-			t.Errorf("%+v: %q and %q, want %q and %q", row.body, text, target, row.text, row.target)
-		}
-	}
-}
-
 func TestDevicesOfAGroupAreForeignToOtherUsers(t *testing.T) {
 	withGroups(t, func(t *testing.T, c *cluster, n *node) {
 		for id, n := range c.nodes {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/fsm/command"
 	"rcd/internal/net/pki"
 	"rcd/internal/net/progress"
@@ -75,7 +76,7 @@ func (s *server) setIssuer(ctx context.Context, c *call, in wire.IssuerRequest) 
 	err := s.Issuers.Check(ctx, &issuer)
 	stop()
 	if err != nil {
-		return nil, refuse(wire.CodeIssuerUnavailable, "%s; check the URL, and for a private CA use --ca", oneLine(err.Error(), reasonBytes))
+		return nil, refuse(wire.CodeIssuerUnavailable, "%s; check the URL, and for a private CA use --ca", logtext.OneLine(err.Error(), reasonBytes))
 	}
 	_, err = s.propose(ctx, c, &command.IssuerSet{Issuer: issuer})
 	return s.wireIssuer(&issuer), err

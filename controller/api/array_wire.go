@@ -2,6 +2,7 @@ package api
 
 import (
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/internal/text/oldtext"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
@@ -145,9 +146,9 @@ func (a *abridger) wireJob(j *model.Job) wire.Job {
 	row := *j
 	row.Template, row.Env, row.Cwd, row.Mounts, row.Notify, row.After = nil, nil, "", nil, nil, nil
 	row.Secrets, row.Setup = nil, ""
-	row.Entrypoint = textfmt.Ellipsis(j.Entrypoint, maxShownText)
+	row.Entrypoint = textfmt.Ellipsis(j.Entrypoint, logtext.MaxShownText)
 	if len(j.Command) > 0 {
-		row.Command = []string{textfmt.Ellipsis(j.Command[0], maxShownText), "…"}
+		row.Command = []string{textfmt.Ellipsis(j.Command[0], logtext.MaxShownText), "…"}
 	}
 	out := wireJob(a.who, &row)
 	out.ArrayIndex, out.Abridged = new(j.Index()), true

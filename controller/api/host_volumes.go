@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/files/volumedir"
@@ -228,7 +229,7 @@ func ownsVolume(user string, s volumedir.Stored) bool {
 }
 
 func noSuchVolumeHost(host string) error {
-	return refuse(wire.CodeNotFound, "the cluster has no host %q", oneLine(host, maxShownText)).with(steps.ListHosts)
+	return refuse(wire.CodeNotFound, "the cluster has no host %q", logtext.OneLine(host, logtext.MaxShownText)).with(steps.ListHosts)
 }
 
 // barsClaimedName reports whether to deny a caller access to a host's volumes because the caller's

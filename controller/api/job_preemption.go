@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/internal/text/oldtext"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
@@ -96,7 +97,7 @@ func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Per
 			}
 			p := periodOf(j, a.StartedAtMS)
 			p.End, p.Attempt, p.IdleSince = optionalTime(a.FinishedAtMS), int(a.Number), nil
-			p.State, p.Code, p.Message = "", a.End.String(), oneLine(oldtext.Reword(a.EndText()), maxShownText)
+			p.State, p.Code, p.Message = "", a.End.String(), logtext.OneLine(oldtext.Reword(a.EndText()), logtext.MaxShownText)
 			add(a.Devices, p)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
@@ -32,7 +33,7 @@ func (s *server) recordAction(ctx context.Context, c *call, id string, body any)
 		_, err = s.proposeBoth(ctx, c, request, command.Request{}, body)
 	}
 	if err != nil {
-		s.Logger.Warn("an action is missing from the audit log", "action", changeText(body, ""), "by", c.who.Name, "role", c.who.Role, "err", err)
+		s.Logger.Warn("an action is missing from the audit log", "action", logtext.ChangeText(body, ""), "by", c.who.Name, "role", c.who.Role, "err", err)
 	}
 	return err
 }
@@ -67,7 +68,7 @@ func withRecords(logged []wire.Change, view *fsm.View, f recordFilter) []wire.Ch
 		recorded[place{row.Index, row.Position}] = true
 		cmd.Caller.Role = cmp.Or(cmd.Caller.Role, model.RoleController)
 		at := time.UnixMilli(row.AtMS)
-		change := changeOf(cmd, row.Index, row.Position, at, wire.DecisionAccepted)
+		change := logtext.ChangeOf(cmd, row.Index, row.Position, at, wire.DecisionAccepted)
 		if !at.Before(f.since) && (f.who == "" || change.Who == f.who) {
 			changes = append(changes, change)
 		}

@@ -10,10 +10,10 @@ import (
 	"rcd/controller/api/audit"
 	"rcd/controller/api/eventlog"
 	"rcd/controller/api/journal"
+	"rcd/controller/api/logtext"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/clock"
-	"rcd/model"
 	"rcd/raftnode/inspect"
 )
 
@@ -30,10 +30,8 @@ const (
 	backlogEntryBytes = 64
 	// Journal.Decoded keeps copies of decoded commands, as an optimization, only while the queue of
 	// unwritten entries is smaller than copiesBelow bytes. This leaves most of maxJournalBacklog
-	// for the entries' events when the disk is slow. Each copy uses about copyBytes more memory
-	// than the encoded command.
+	// for the entries' events when the disk is slow.
 	copiesBelow = maxJournalBacklog / 8
-	copyBytes   = 1 << 10
 )
 
 // JournalConfig specifies where a Journal stores its files and where it reads its entries from.
@@ -57,19 +55,19 @@ type Journal struct {
 	dir     journal.Dir
 	reader  *journal.Reader
 	writer  *journal.Writer // used only by Run; nil initially and after an error
-	printer printer         // used only by Run
+	printer logtext.Printer // used only by Run
 	wake    chan struct{}
 
 	mu      sync.Mutex // guards the fields below; never held during I/O
 	backlog []backlogEntry
 	bytes   int
-	decoded *decodedEntry // the entry that is being applied, or nil
+	decoded *logtext.Decoded // the entry that is being applied, or nil
 }
 
 // backlogEntry is an applied Raft log entry that is waiting to be written to the journal.
 type backlogEntry struct {
 	eventlog.Batch
-	known *decodedEntry // the decoded entry, or nil if Journal.Decoded did not keep it
+	known *logtext.Decoded // the decoded entry, or nil if Journal.Decoded did not keep it
 }
 
 // NewJournal returns a journal. It does not access the disk.
@@ -80,7 +78,7 @@ func NewJournal(config JournalConfig) *Journal {
 
 // Decoded is the callback for fsm.Machine.OnDecode. It keeps the Raft log entry that is about to be
 // applied, for the next call to Applied. It also copies the commands that submit a single job (see
-// isSimpleSubmit), because decoding them again would be almost half of the journal's work. It never
+// logtext.Keep), because decoding them again would be almost half of the journal's work. It never
 // blocks.
 func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	j.mu.Lock()
@@ -89,78 +87,9 @@ func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	if j.bytes >= copiesBelow {
 		return
 	}
-	j.decoded = &decodedEntry{entry, make([]*submitCopy, len(commands))}
-	for i, cmd := range commands {
-		j.bytes += len(entry.Commands[i])
-		if b, ok := cmd.Body.(*command.JobEnqueue); ok && isSimpleSubmit(b) {
-			j.decoded.submits[i] = copySubmit(cmd, b)
-			j.bytes += copyBytes + len(entry.Commands[i])
-		}
-	}
-}
-
-// decodedEntry is a decoded Raft log entry, with copies of the single-job submissions in it so that
-// they need not be decoded again.
-type decodedEntry struct {
-	command.Entry
-	submits []*submitCopy // indexed by command position; nil for other commands
-}
-
-// submitCopy is a copy of a command that submits one job, taken before the state machine modifies
-// the command.
-type submitCopy struct {
-	cmd  command.Command // cmd.Body points to body, and body.Jobs to jobs
-	body command.JobEnqueue
-	jobs [1]model.JobSpec
-}
-
-// submitCopies pools submitCopy values, because a model.JobSpec is large.
-var submitCopies = sync.Pool{New: func() any { return new(submitCopy) }}
-
-func copySubmit(cmd command.Command, body *command.JobEnqueue) *submitCopy {
-	c := submitCopies.Get().(*submitCopy)
-	c.jobs[0] = body.Jobs[0]
-	c.body = *body
-	c.body.Jobs = c.jobs[:]
-	c.cmd = cmd
-	c.cmd.Body = &c.body
-	return c
-}
-
-// decodeEntry decodes a Raft log entry. All elements of the result's submits field are nil.
-func decodeEntry(data []byte) (*decodedEntry, error) {
-	entry, err := command.DecodeEntry(data)
-	return &decodedEntry{entry, make([]*submitCopy, len(entry.Commands))}, err
-}
-
-// command returns the entry's command at the given position, decoding it unless a copy exists.
-func (e *decodedEntry) command(position int) (command.Command, error) {
-	if c := e.submits[position]; c != nil {
-		return c.cmd, nil
-	}
-	return command.Decode(e.Commands[position])
-}
-
-// recycle returns the backlog's submitCopy values to the pool. They must not be used afterward.
-func recycle(backlog []backlogEntry) {
-	for _, entry := range backlog {
-		if entry.known == nil {
-			continue
-		}
-		for _, c := range entry.known.submits {
-			if c != nil {
-				*c = submitCopy{} // the job can contain secrets
-				submitCopies.Put(c)
-			}
-		}
-	}
-}
-
-// isSimpleSubmit reports whether b submits a single job that refers to no other jobs. A shallow
-// copy of such a job stays intact when the command is applied: the state machine replaces some of
-// the job's fields, but does not modify the data that they point to.
-func isSimpleSubmit(b *command.JobEnqueue) bool {
-	return len(b.Jobs) == 1 && !b.HasTemplate() && len(b.Jobs[0].After) == 0 && !b.Jobs[0].HasSources()
+	decoded, bytes := logtext.Keep(entry, commands)
+	j.decoded = decoded
+	j.bytes += bytes
 }
 
 // Applied queues the Raft log entry that was just applied, to be written to the journal. Call it
@@ -258,13 +187,22 @@ func (j *Journal) appendEntries(backlog []backlogEntry) error {
 		}
 		switch next := backlog[0]; {
 		case entry.Index == next.Index:
-			err = j.writer.Append(j.printer.print(entry, next.known, next.Records, j.config.Decisions, j.config.Table()))
+			err = j.writer.Append(j.printer.Print(entry, next.known, next.Records, j.config.Decisions, j.config.Table()))
 		case entry.Index > next.Previous && entry.Kind != inspect.Command:
-			err = j.writer.Append(printEntry(entry, nil, nil, nil))
+			err = j.writer.Append(logtext.Entry(entry, nil, nil, nil))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// recycle releases the decoded entries of a backlog. They must not be used afterward.
+func recycle(backlog []backlogEntry) {
+	for _, entry := range backlog {
+		if entry.known != nil {
+			entry.known.Release()
+		}
+	}
 }

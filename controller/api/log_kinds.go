@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/controller/api/journal"
+	"rcd/controller/api/logtext"
 	"rcd/fsm/command"
 	"rcd/internal/text/nearest"
 	"rcd/raftnode/inspect"
@@ -39,7 +40,7 @@ func (f *LogFilter) ParseKind(text string) error {
 	if near := nearest.Word(f.Kind, kinds); near != "" {
 		hint = fmt.Sprintf(" (did you mean %q?)", near)
 	}
-	return badRequest("unknown kind %q%s; use one of: %s", oneLine(text, maxShownText), hint, strings.Join(kinds, ", "))
+	return badRequest("unknown kind %q%s; use one of: %s", logtext.OneLine(text, logtext.MaxShownText), hint, strings.Join(kinds, ", "))
 }
 
 // selectsCommand reports whether the command on a line of rc raft log matches f.Kind. It ignores

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/controller/api/eventlog"
+	"rcd/controller/api/journal"
 	"rcd/fsm/command"
+	"rcd/internal/text/oldtext"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -63,53 +64,6 @@ func TestTheNewestEntriesOfTheLogAreSentencesWithoutRoutine(t *testing.T) {
 	})
 }
 
-func TestTheTextOfACommandStaysShort(t *testing.T) {
-	var records []*eventlog.Record
-	for i := range 8 {
-		records = append(records, &eventlog.Record{Kind: command.EventDeviceRetired, Device: fmt.Sprint("box:gpu", i)})
-	}
-	for i := range uint64(100) {
-		records = append(records, &eventlog.Record{Kind: command.EventJobRequeued, Job: i + 1})
-	}
-	want := "box:gpu0-7 was removed; j-1 returned to the queue; j-2 returned to the queue; j-3 returned to the queue; and 97 more changes"
-	if got := effectWords(command.KindDeviceRetire, records).String(); got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
-}
-
-// everyCommand returns a minimal command body for every command.Kind, in order.
-func everyCommand() []any {
-	return []any{
-		&command.EpochBegin{}, &command.AgentRegister{}, &command.JobEnqueue{Jobs: []model.JobSpec{{}}}, &command.JobStart{}, &command.JobFinish{},
-		&command.JobKill{}, &command.DeviceClear{}, &command.Sweep{}, &command.JobPrune{}, &command.ConfigSet{}, &command.LabelsReplace{},
-		&command.SheetPut{}, &command.LeaseRelease{}, &command.LeaseExtend{}, &command.DeviceFault{}, &command.DeviceRetire{}, &command.Recover{},
-		&command.FeatureRaise{}, &command.MemberPut{}, &command.MemberRemove{}, &command.Checkpoint{}, &command.HostDrain{}, &command.WebhooksSent{},
-		&command.QuotaSet{}, &command.FilesReady{}, &command.JobRequeue{}, &command.JobChange{}, &command.TokenCreate{}, &command.TokenExchange{}, &command.TokenRevoke{}, &command.CARotate{},
-		&command.BackupPart{}, &command.BackupRestore{}, &command.ResultsSave{}, &command.ResultsReport{},
-		&command.ServiceSet{Spec: model.JobSpec{Serves: &model.Serves{}}}, &command.ServiceStart{}, &command.ServiceStop{}, &command.ServiceRemove{}, &command.ServiceWake{},
-		&command.ResultsRelease{}, &command.ResultsEvict{}, &command.ServiceChange{}, &command.GroupSet{}, &command.GroupRemove{}, &command.ResultsDelete{},
-		&command.ClockSet{}, &command.ProblemSet{}, &command.IssuerSet{}, &command.IssuerRemove{}, &command.SignIn{}, &command.PersonSet{}, &command.TokenUse{},
-		&command.LeaderTransfer{}, &command.VolumeDelete{}, &command.ResultsFetched{}, &command.ResultsRead{},
-	}
-}
-
-func TestEveryKindOfCommandHasADescription(t *testing.T) {
-	var kinds []command.Kind
-	for _, body := range everyCommand() {
-		raw, err := command.Encode(command.Request{}, body)
-		if text, _ := requestedBy(body, nil); err != nil || text+reportWords(body) == "" {
-			t.Errorf("%T has no words: %v", body, err)
-		}
-		if text, _ := requestedBy(body, nil); text != "" && changeText(body, "") == "" {
-			t.Errorf("%T has no words in the audit log", body)
-		}
-		kinds = append(kinds, command.KindOf(raw))
-	}
-	if !slices.Equal(kinds, command.Kinds()) {
-		t.Errorf("this test has %v, want %v", kinds, command.Kinds())
-	}
-}
-
 func TestPeriodsHaveTheNameAndTheResultOfTheirJob(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
@@ -127,4 +81,71 @@ func TestPeriodsHaveTheNameAndTheResultOfTheirJob(t *testing.T) {
 			t.Errorf("after its end: %+v", p)
 		}
 	})
+}
+
+func TestTheLogAndTheStatusHaveAHeadlineForEachSentence(t *testing.T) {
+	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		c.allowServiceChanges()
+		n.submit(`{"submitter":"ann","kind":"hold","device_id":"box:gpu0,box:gpu1","reason":"private","max_runtime_seconds":60}`)
+		c.start(1)
+		c.finish(1, model.EndExited, 3, "private")
+		n.setService(clientToken, "qwen", "")
+		n.ask("POST", qwenPath+"/stop", `{"reason":"private"}`, 200)
+		n.ask("POST", "/v1/devices/box:gpu0/fault", `{"reason":"private"}`, 200)
+
+		private := 0
+		check := func(headline, sentence string) {
+			t.Helper()
+			private += strings.Count(sentence, "private")
+			if want := oldtext.Headline("", sentence); headline != want || strings.Contains(headline, "private") {
+				t.Errorf("the headline of %q is %q, want %q", sentence, headline, want)
+			}
+		}
+		_, page := n.newestTexts("n=100")
+		for _, e := range page.Entries {
+			check(e.Headline, e.Text)
+			for i, effect := range e.Effects {
+				check(e.EffectHeadlines[i], effect)
+			}
+		}
+		for _, change := range fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Changes {
+			check(change.Headline, change.Message)
+		}
+		if private < 4 {
+			t.Errorf("%d private texts, want each of the four", private)
+		}
+	})
+}
+
+func TestPathsInTheJournalOfAnOlderVersionAreHidden(t *testing.T) {
+	for stored, want := range map[string]string{
+		"jobs=[{from_paths=[{job=j-1 path=a} {job=j-1 path=b}] secrets=KEY}]": "jobs=[{from_paths secrets=KEY}]",
+		"jobs=[{from_paths=[{job=j-1 path=out/priv...":                        "jobs=[{from_paths",
+	} {
+		lines, _ := LogFilter{}.lines(&journal.Entry{Lines: []journal.Line{{Kind: "job.enqueue", Summary: stored}}})
+		if len(lines) != 1 || lines[0].Summary != want {
+			t.Errorf("%q is shown as %+v, want %q", stored, lines, want)
+		}
+	}
+}
+
+func TestSetupInTheJournalOfAnOlderVersionIsHidden(t *testing.T) {
+	for stored, want := range map[string]string{
+		`jobs=[{name=a setup="pip install x" rebuild}] request=1`:     `jobs=[{name=a rebuild}] request=1`,
+		`jobs=[{name=a setup=./in${X}stall}] request=1`:               `jobs=[{name=a}] request=1`,
+		`spec={name=a setup="echo \"x y\" }] z\\"} share="bob"`:       `spec={name=a} share="bob"`,
+		`jobs=[{name=a setup="x y"} {name=b setup=z}]`:                `jobs=[{name=a} {name=b}]`,
+		`jobs=[{name=a setup="echo from_paths=[{ x }] y"}]`:           `jobs=[{name=a}]`,
+		`jobs=[{name=a setup="pip install -i https://ann:pa…`:         `jobs=[{name=a`,
+		`jobs=[{name=a setup="echo x \…`:                              `jobs=[{name=a`,
+		`jobs=[{name=a setup=./inst… request=1`:                       `jobs=[{name=a request=1`,
+		`jobs=[{command="train setup=fast"}]`:                         `jobs=[{command="train setup=fast"}]`,
+		`jobs=[{command="train setup=" setup="x y"}]`:                 `jobs=[{command="train setup="}]`,
+		`jobs=[{command="train" client_key=a"b setup="x y" rebuild}]`: `jobs=[{command="train" client_key=a"b rebuild}]`,
+	} {
+		lines, _ := LogFilter{}.lines(&journal.Entry{Lines: []journal.Line{{Kind: "job.enqueue", Summary: stored}}})
+		if len(lines) != 1 || lines[0].Summary != want {
+			t.Errorf("%q is shown as %+v, want %q", stored, lines, want)
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/controller/api/eventlog"
 	"rcd/controller/api/journal"
+	"rcd/controller/api/logtext"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
 )
@@ -69,7 +70,7 @@ type logWalk struct {
 type spanSource func(journal.Query) iter.Seq[journal.Span]
 
 func (s *server) newLogWalk() (*logWalk, error) {
-	applied := lastApplied(s.backend.Events(), s.backend.Decisions())
+	applied := logtext.LastApplied(s.backend.Events(), s.backend.Decisions())
 	page, err := s.backend.RaftLog(0, 1)
 	return &logWalk{s: s, raft: page, applied: applied}, err
 }
@@ -194,12 +195,12 @@ func (w *logWalk) fromRaft(f LogFilter) spanSource {
 					w.err = err
 					return
 				}
-				at := unixMS(entry.Appended)
+				at := logtext.UnixMS(entry.Appended)
 				span := journal.Span{First: entry.Index, Last: entry.Index, FirstMS: at, LastMS: at}
 				if at >= q.SinceMS {
 					span.Entry = &journal.Entry{Index: entry.Index}
-					if !f.NoRoutine || !onlyRoutine(entry, eventlog.OfEntry(eventlog.All(backend.Events()), entry.Index)) {
-						span.Entry = printRecent(entry, backend.Events(), backend.Decisions(), auth.Table(w.s.Access))
+					if !f.NoRoutine || !logtext.OnlyRoutine(entry, eventlog.OfEntry(eventlog.All(backend.Events()), entry.Index)) {
+						span.Entry = logtext.Recent(entry, backend.Events(), backend.Decisions(), auth.Table(w.s.Access))
 					}
 					span.Entry.EffectsUnknown = entry.Index < eventlog.Known(backend.Events())
 				}

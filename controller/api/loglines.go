@@ -11,6 +11,7 @@ import (
 	"rcd/controller/api/audit"
 	"rcd/controller/api/eventlog"
 	"rcd/controller/api/journal"
+	"rcd/controller/api/logtext"
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/raftnode/inspect"
@@ -71,7 +72,7 @@ func (f LogFilter) names(line journal.Line) bool {
 
 // query selects at least the entries of a range in which the filter selects a line.
 func (f LogFilter) query(first, last uint64) journal.Query {
-	q := journal.Query{First: first, Last: last, SinceMS: unixMS(f.After)}
+	q := journal.Query{First: first, Last: last, SinceMS: logtext.UnixMS(f.After)}
 	if f.Job != 0 {
 		q.Words = append(q.Words, journal.Value(model.JobID(f.Job)))
 	}
@@ -83,7 +84,7 @@ func (f LogFilter) query(first, last uint64) journal.Query {
 	if !f.about() {
 		q.Words = f.kindWords()
 	}
-	if name := fmt.Sprint(q.Words); f.After.IsZero() && len(name) <= 2*maxSummary {
+	if name := fmt.Sprint(q.Words); f.After.IsZero() && len(name) <= 2*logtext.MaxSummary {
 		q.Name = name
 	}
 	return q
@@ -99,7 +100,7 @@ func LogLines(entry inspect.Entry, events *eventlog.Log, decisions *audit.Decisi
 	if entry.Appended.Before(f.After) {
 		return nil
 	}
-	lines, _ := f.lines(printRecent(entry, events, decisions, nil))
+	lines, _ := f.lines(logtext.Recent(entry, events, decisions, nil))
 	return lines
 }
 
@@ -115,7 +116,7 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, hidde
 		}
 		line := wire.RaftEntry{
 			Index: entry.Index, Term: entry.Term, Time: entry.Time, Position: i, Committed: !entry.Uncommitted,
-			Kind: printed.Kind, Summary: publicSummary(printed.Summary), Decision: printed.Decision, Text: printed.Text, Routine: printed.Routine,
+			Kind: printed.Kind, Summary: logtext.PublicSummary(printed.Summary), Decision: printed.Decision, Text: printed.Text, Routine: printed.Routine,
 			Headline: printed.Headline.Of(printed.Text), Repeat: repeat,
 		}
 		wanted := !f.about() || f.names(printed)

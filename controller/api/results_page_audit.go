@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/fsm/command"
 	"rcd/internal/net/progress"
-	"rcd/model"
 )
 
 // recordRead adds an entry to the audit log for the first page of a fetch that names these jobs and
@@ -33,21 +32,9 @@ func (s *server) recordRead(ctx context.Context, v *view, who auth.Identity, fet
 	slices.Sort(b.Arrays)
 	b.Jobs, b.Arrays = slices.Compact(b.Jobs), slices.Compact(b.Arrays)
 	// The ID covers the jobs, so that reusing a fetch ID cannot hide reads of other jobs.
-	id := fmt.Sprintf("read %q %q %s", fetch, by, readTargets(b))
+	id := fmt.Sprintf("read %q %q %s", fetch, by, logtext.ReadTargets(b))
 	ctx = progress.Unobserved(context.WithoutCancel(ctx))
 	s.Reads.records.DoChan(who.Scope+" "+id, func() (any, error) {
 		return nil, s.recordAction(ctx, &call{who: who}, id, b) // it logs its error
 	})
-}
-
-// readTargets names the arrays and jobs whose results were read.
-func readTargets(b *command.ResultsRead) string {
-	var ids []string
-	for _, number := range b.Arrays {
-		ids = append(ids, model.ArrayID(number))
-	}
-	for _, number := range b.Jobs {
-		ids = append(ids, model.JobID(number))
-	}
-	return strings.Join(ids, ", ")
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/fsm/command"
 	"rcd/internal/net/progress"
 	"rcd/internal/text/steps"
@@ -92,7 +93,7 @@ func (s *server) handleAnonymous(h handler) http.HandlerFunc {
 }
 
 func noIssuer(name string) error {
-	return refuse(wire.CodeNotFound, "the cluster has no issuer %q", oneLine(name, maxShownText)).
+	return refuse(wire.CodeNotFound, "the cluster has no issuer %q", logtext.OneLine(name, logtext.MaxShownText)).
 		with(suggest.RC("An administrator can list the issuers and their links", "issuer"))
 }
 
@@ -149,7 +150,7 @@ func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in
 		return nil, "", err
 	}
 	b := &command.SignIn{
-		Name: oneLine(claims.Name, maxSummary), Issuer: issuer.Name, Subject: model.SubjectAt(issuer.URL, claims.Subject),
+		Name: logtext.OneLine(claims.Name, logtext.MaxSummary), Issuer: issuer.Name, Subject: model.SubjectAt(issuer.URL, claims.Subject),
 		TTLMS:  (model.SignInLifetime - max(time.Since(claims.IssuedAt), 0)).Milliseconds(),
 		Claims: slices.DeleteFunc(ofGroups, func(claim string) bool { return !slices.Contains(claims.Values, claim) }),
 	}
@@ -202,7 +203,7 @@ func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignI
 		accepted := slices.DeleteFunc(slices.Clone(issuer.Require), func(condition string) bool { return !strings.HasPrefix(condition, name+"=") })
 		if !slices.ContainsFunc(accepted, func(condition string) bool { return slices.Contains(claims.Values, condition) }) {
 			return claims, refuse(wire.CodeForbidden, "this cluster requires %s, which %s does not state for %s; ask its administrators",
-				strings.Join(accepted, " or "), issuer.URL, cmp.Or(oneLine(claims.Name, maxShownText), "you")).with(steps.ShowSelf)
+				strings.Join(accepted, " or "), issuer.URL, cmp.Or(logtext.OneLine(claims.Name, logtext.MaxShownText), "you")).with(steps.ShowSelf)
 		}
 	}
 	return claims, nil

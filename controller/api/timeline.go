@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"rcd/controller/api/auth"
+	"rcd/controller/api/logtext"
 	"rcd/fsm"
 	"rcd/internal/text/oldtext"
 	"rcd/model"
@@ -90,7 +91,7 @@ func (v *view) timeline(r *http.Request, _ auth.Identity) (any, error) {
 func periodOf(j *model.Job, startMS int64) wire.Period {
 	p := wire.Period{Kind: wire.PeriodJob, Start: wireTime(startMS), JobID: j.ID(), Submitter: j.Submitter, Name: j.Name, Preemptible: j.Preemptible}
 	if j.State.Terminal() {
-		p.State, p.Code, p.Message = j.State.String(), j.EndCode().String(), oneLine(oldtext.Reword(j.EndText()), maxShownText)
+		p.State, p.Code, p.Message = j.State.String(), j.EndCode().String(), logtext.OneLine(oldtext.Reword(j.EndText()), logtext.MaxShownText)
 	}
 	if j.Kind == model.KindHold {
 		p.Kind, p.Reason = wire.PeriodHold, j.Note

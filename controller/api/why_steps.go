@@ -9,7 +9,7 @@ import (
 	"rcd/controller/api/auth"
 	"rcd/controller/api/eventlog"
 	"rcd/controller/api/journal"
-	"rcd/fsm/command"
+	"rcd/controller/api/logtext"
 	"rcd/internal/text/oldtext"
 	"rcd/model"
 	"rcd/wire"
@@ -89,7 +89,7 @@ func (s *server) fromEvents(about LogFilter) spanSource {
 					continue
 				}
 				rest.FirstMS = r.AtMS
-				if !about.inHistory(bareEvent(r)) {
+				if !about.inHistory(logtext.BareEvent(r)) {
 					continue
 				}
 				entry := s.printStep(index, eventlog.OfEntry(records, index))
@@ -110,9 +110,9 @@ func (s *server) fromEvents(about LogFilter) spanSource {
 func (s *server) printStep(index uint64, records []*eventlog.Record) *journal.Entry {
 	page, err := s.backend.RaftLog(index, 1)
 	if err != nil || len(page.Entries) == 0 || page.Entries[0].Index != index {
-		return printEvents(index, records)
+		return logtext.Events(index, records)
 	}
-	return printEntry(page.Entries[0], records, s.backend.Decisions(), auth.Table(s.Access))
+	return logtext.Entry(page.Entries[0], records, s.backend.Decisions(), auth.Table(s.Access))
 }
 
 func beginsGeneration(e journal.Event) bool { return e.Kind == journal.Generation }
@@ -137,13 +137,6 @@ func (f LogFilter) explains(e journal.Event) bool {
 		return f.event(e)
 	}
 	return false
-}
-
-// requestWords lists the commands whose events do not say who requested them. rc why appends the
-// phrase and the requester's name to the event's text, as in "(cleared by ann)".
-var requestWords = map[command.Kind]string{
-	command.KindJobChange:   "changed by ",
-	command.KindDeviceClear: "cleared by ", command.KindDeviceFault: "reported by ", command.KindHostDrain: "requested by ", command.KindLeaseExtend: "extended by ",
 }
 
 // stepText returns one line of rc why's history: what a log entry changed about f's job or device,

@@ -68,6 +68,7 @@ var layers = map[string]int{
 	"controller/api/eventlog": 4,
 	"controller/api/gateway":  4,
 	"controller/api/journal":  4,
+	"controller/api/logtext":  5,
 	"controller/api/peer":     5,
 	"controller/bundling":     7,
 	"controller/copies":       4,

@@ -1,4 +1,4 @@
-package api
+package logtext
 
 import (
 	"math"
@@ -117,7 +117,7 @@ func TestAHeadlineOmitsARemarkInAName(t *testing.T) {
 			{Body: &command.JobEnqueue{Jobs: []model.JobSpec{{Submitter: name}}}},
 			{Body: &command.TokenRevoke{Target: name}},
 			{Body: &command.GroupSet{Name: "vision", SetMembers: true, Members: []string{name}}},
-			{Body: &command.GroupSet{Name: "vision", SetMembers: true, Members: []string{name + strings.Repeat("x", maxSummary)}}},
+			{Body: &command.GroupSet{Name: "vision", SetMembers: true, Members: []string{name + strings.Repeat("x", MaxSummary)}}},
 			{Body: &command.CARotate{}, Caller: command.Caller{Name: name}},
 		} {
 			text, _ := commandWords(cmd, nil)
@@ -129,38 +129,4 @@ func TestAHeadlineOmitsARemarkInAName(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestTheLogAndTheStatusHaveAHeadlineForEachSentence(t *testing.T) {
-	withServices(t, func(t *testing.T, c *cluster, n *node) {
-		c.allowServiceChanges()
-		n.submit(`{"submitter":"ann","kind":"hold","device_id":"box:gpu0,box:gpu1","reason":"private","max_runtime_seconds":60}`)
-		c.start(1)
-		c.finish(1, model.EndExited, 3, "private")
-		n.setService(clientToken, "qwen", "")
-		n.ask("POST", qwenPath+"/stop", `{"reason":"private"}`, 200)
-		n.ask("POST", "/v1/devices/box:gpu0/fault", `{"reason":"private"}`, 200)
-
-		private := 0
-		check := func(headline, sentence string) {
-			t.Helper()
-			private += strings.Count(sentence, "private")
-			if want := oldtext.Headline("", sentence); headline != want || strings.Contains(headline, "private") {
-				t.Errorf("the headline of %q is %q, want %q", sentence, headline, want)
-			}
-		}
-		_, page := n.newestTexts("n=100")
-		for _, e := range page.Entries {
-			check(e.Headline, e.Text)
-			for i, effect := range e.Effects {
-				check(e.EffectHeadlines[i], effect)
-			}
-		}
-		for _, change := range fetchAs[wire.Status](n, viewerToken, "GET", "/v1/status", "").Changes {
-			check(change.Headline, change.Message)
-		}
-		if private < 4 {
-			t.Errorf("%d private texts, want each of the four", private)
-		}
-	})
 }

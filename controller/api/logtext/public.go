@@ -1,4 +1,4 @@
-package api
+package logtext
 
 import (
 	"reflect"
@@ -133,9 +133,9 @@ const quotedValue = `"(?:[^"\\]|\\.)*"?`
 // such as the argument setup=fast of a command, is not mistaken for a field.
 var journalSetup = regexp.MustCompile(` setup=(?:` + quotedValue + `|\S*[^\s}\]])|(` + quotedValue + `| client_key=\S*)`)
 
-// publicSummary removes the private values that journalSetup and journalPaths match from a
+// PublicSummary removes the private values that journalSetup and journalPaths match from a
 // command's stored summary.
-func publicSummary(summary string) string {
+func PublicSummary(summary string) string {
 	if strings.Contains(summary, " setup=") {
 		summary = journalSetup.ReplaceAllString(summary, "$1")
 	}

@@ -1,4 +1,4 @@
-package api
+package logtext
 
 import (
 	"cmp"
@@ -38,9 +38,9 @@ func notable(r *eventlog.Record) bool {
 	return r.Sentence() != ""
 }
 
-// onlyRoutine reports whether a Raft log entry has only background commands (see routineKinds) and
+// OnlyRoutine reports whether a Raft log entry has only background commands (see routineKinds) and
 // caused no notable event. It avoids the cost of decoding the commands' bodies.
-func onlyRoutine(entry inspect.Entry, records []*eventlog.Record) bool {
+func OnlyRoutine(entry inspect.Entry, records []*eventlog.Record) bool {
 	decoded, err := command.DecodeEntry(entry.Data)
 	other := func(raw []byte) bool { return !slices.Contains(routineKinds, command.KindOf(raw)) }
 	return err == nil && !slices.ContainsFunc(decoded.Commands, other) && !slices.ContainsFunc(records, notable)
@@ -107,7 +107,7 @@ func effectWords(kind command.Kind, records []*eventlog.Record) (text eventlog.T
 		if i == 0 {
 			text = textInOneLine(c.text)
 		} else {
-			text = text.And(oneLine(c.text.String(), maxSummary))
+			text = text.And(OneLine(c.text.String(), MaxSummary))
 		}
 	}
 	if more > 0 {
@@ -122,11 +122,11 @@ func textAbout(r eventlog.Record, devices []string) eventlog.Text {
 	return r.Text()
 }
 
-// textInOneLine shortens a message to one line. Unlike oneLine, it limits the combined length of
+// textInOneLine shortens a message to one line. Unlike OneLine, it limits the combined length of
 // the message's two parts, the headline and the details.
 func textInOneLine(t eventlog.Text) eventlog.Text {
-	whole := oneLine(t.String(), maxSummary)
-	headline := oneLine(t.Headline, maxSummary)
+	whole := OneLine(t.String(), MaxSummary)
+	headline := OneLine(t.Headline, MaxSummary)
 	return eventlog.Text{Headline: headline, Details: strings.TrimPrefix(whole, headline)}
 }
 
@@ -302,7 +302,7 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		}
 		return "asked to delete the files of " + model.JobID(b.Job) + " from its hosts", b.By
 	case *command.ResultsRead:
-		return "asked to read the results of " + readTargets(b), b.By
+		return "asked to read the results of " + ReadTargets(b), b.By
 	case *command.VolumeDelete:
 		return "asked to delete a volume or its files on " + b.Host, b.By
 	case *command.LeaderTransfer:
@@ -356,7 +356,7 @@ func reportWords(body any) string {
 		if b.WallMS == 0 {
 			return "the leader recorded its uptime"
 		}
-		return "the leader set the time to " + wireTime(b.WallMS).Format(time.RFC3339)
+		return "the leader set the time to " + time.UnixMilli(b.WallMS).UTC().Format(time.RFC3339)
 	case *command.AgentRegister:
 		return "the agent on " + b.Host + " registered"
 	case *command.JobStart:
@@ -485,7 +485,7 @@ func limitTarget(b *command.QuotaSet) string {
 func groupTarget(b *command.GroupSet) string {
 	text := b.Name
 	if b.SetGuests {
-		text += " guests=" + string(guestsOf(b.NoGuests))
+		text += " guests=" + string(wire.GuestsOf(b.NoGuests))
 	}
 	if b.SetClaim {
 		text += " claim=" + cmp.Or(b.Claim, `""`)
@@ -502,5 +502,5 @@ func groupTarget(b *command.GroupSet) string {
 	if b.SetMembers {
 		text += " members=" + cmp.Or(strings.Join(b.Members, ","), `""`)
 	}
-	return oneLine(text, maxSummary)
+	return OneLine(text, MaxSummary)
 }

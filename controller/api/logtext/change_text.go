@@ -1,4 +1,4 @@
-package api
+package logtext
 
 import (
 	"cmp"
@@ -12,15 +12,15 @@ import (
 	"rcd/model"
 )
 
-// changeText describes the command body for rc audit (wire.Change.Text), or returns "" for a
+// ChangeText describes the command body for rc audit (wire.Change.Text), or returns "" for a
 // command that clients cannot request. The text is imperative ("kill j-1"), so it also fits a
 // rejected request. jobs lists the IDs of the jobs that a submission created, or is "". The text
 // omits secrets, even though only administrators can read it.
-func changeText(body any, jobs string) string {
+func ChangeText(body any, jobs string) string {
 	if b, ok := body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 {
-		return oneLine(submissionText(b, jobs), maxSummary)
+		return OneLine(submissionText(b, jobs), MaxSummary)
 	}
-	return oneLine(cmp.Or(jobChangeText(body), serviceChangeText(body), hostChangeText(body), accessChangeText(body), clusterChangeText(body)), maxSummary)
+	return OneLine(cmp.Or(jobChangeText(body), serviceChangeText(body), hostChangeText(body), accessChangeText(body), clusterChangeText(body)), MaxSummary)
 }
 
 func submissionText(b *command.JobEnqueue, jobs string) string {
@@ -81,7 +81,7 @@ func jobChangeText(body any) string {
 	case *command.ResultsRelease:
 		return "leave the last copy of the results of " + model.JobID(b.Job) + " to the controllers"
 	case *command.ResultsRead:
-		return "read the results of " + readTargets(b)
+		return "read the results of " + ReadTargets(b)
 	case *command.ResultsDelete:
 		if b.Purge {
 			return "delete the files of " + model.JobID(b.Job) + " from its hosts and the controllers"

@@ -1,4 +1,4 @@
-package api
+package logtext
 
 import (
 	"cmp"
@@ -18,31 +18,31 @@ import (
 	"rcd/wire"
 )
 
-// printEntry formats everything that rc raft log, rc why and rc audit show for a Raft log entry,
+// Entry formats everything that rc raft log, rc why and rc audit show for a Raft log entry,
 // omitting secrets. records are the events that the entry caused. decisions tells which commands
 // were accepted, and must be nil unless the entry contains commands and has been applied. table is
 // the cluster state; if it is nil, the data for rc audit (each line's Change field) is not set.
-func printEntry(entry inspect.Entry, records []*eventlog.Record, decisions *audit.Decisions, table *fsm.View) *journal.Entry {
-	return new(printer).print(entry, nil, records, decisions, table)
+func Entry(entry inspect.Entry, records []*eventlog.Record, decisions *audit.Decisions, table *fsm.View) *journal.Entry {
+	return new(Printer).Print(entry, nil, records, decisions, table)
 }
 
-// printer converts Raft log entries to readable journal entries. It reuses its buffers, because
+// Printer converts Raft log entries to readable journal entries. It reuses its buffers, because
 // every controller formats every command that it applies.
-type printer struct {
+type Printer struct {
 	lines []logLine
 	own   [][]*eventlog.Record // the events that each line's command caused
 	out   journal.Entry
 }
 
-// print is like printEntry, but its result is valid only until the next call. known is the decoded
+// Print is like Entry, but its result is valid only until the next call. known is the decoded
 // entry, or nil if the caller has not decoded it.
-func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eventlog.Record, decisions *audit.Decisions, table *fsm.View) *journal.Entry {
+func (p *Printer) Print(entry inspect.Entry, known *Decoded, records []*eventlog.Record, decisions *audit.Decisions, table *fsm.View) *journal.Entry {
 	p.lines = entryLines(p.lines[:0], entry, known)
 	lines, out := p.lines, &p.out
 	*out = journal.Entry{Index: entry.Index, Lines: resized(out.Lines, len(lines)), Events: out.Events[:0]}
 	addEvents(out, records)
 	out.Term, out.Uncommitted = entry.Term, entry.Uncommitted
-	out.Time, out.AppendedMS = lines[0].Time, unixMS(entry.Appended)
+	out.Time, out.AppendedMS = lines[0].Time, UnixMS(entry.Appended)
 	p.own = resized(p.own, len(lines))
 	own := p.own
 	for i := range own {
@@ -93,25 +93,25 @@ func onlyTransfers(records []*eventlog.Record) bool {
 // resized returns a slice of length n that reuses s if possible. It does not clear the elements.
 func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
 
-// printRecent formats a Raft log entry like printEntry. It includes the entry's events and whether
+// Recent formats a Raft log entry like Entry. It includes the entry's events and whether
 // its commands were accepted, if that information is still in memory.
-func printRecent(entry inspect.Entry, events *eventlog.Log, decisions *audit.Decisions, table *fsm.View) *journal.Entry {
-	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > lastApplied(events, decisions) {
-		return printEntry(entry, nil, nil, table)
+func Recent(entry inspect.Entry, events *eventlog.Log, decisions *audit.Decisions, table *fsm.View) *journal.Entry {
+	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > LastApplied(events, decisions) {
+		return Entry(entry, nil, nil, table)
 	}
-	return printEntry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
+	return Entry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
 }
 
-// lastApplied returns the highest Raft log index that has been recorded in both events and
+// LastApplied returns the highest Raft log index that has been recorded in both events and
 // decisions (which says whether each command was accepted). The two are not updated atomically. An
 // entry that is in only one of them would be shown wrongly: for example, an accepted job start
 // without its event looks like a duplicate report that had no effect.
-func lastApplied(events *eventlog.Log, decisions *audit.Decisions) uint64 {
+func LastApplied(events *eventlog.Log, decisions *audit.Decisions) uint64 {
 	return min(audit.LastApplied(decisions), eventlog.LastApplied(events))
 }
 
-// unixMS returns at as Unix milliseconds, or 0 for the zero time.
-func unixMS(at time.Time) int64 { return max(at.UnixMilli(), 0) }
+// UnixMS returns at as Unix milliseconds, or 0 for the zero time.
+func UnixMS(at time.Time) int64 { return max(at.UnixMilli(), 0) }
 
 // printedKinds maps the state machine's event kinds to the coarser kinds that are stored in the
 // journal. It lists only the kinds that log filters and rc why need to recognize.
@@ -130,9 +130,9 @@ var printedKinds = map[command.EventKind]journal.EventKind{
 	command.EventGeneration:       journal.Generation,
 }
 
-// printEvents returns a journal entry that describes the events of a Raft log entry, but not the
+// Events returns a journal entry that describes the events of a Raft log entry, but not the
 // commands that caused them.
-func printEvents(index uint64, records []*eventlog.Record) *journal.Entry {
+func Events(index uint64, records []*eventlog.Record) *journal.Entry {
 	out := &journal.Entry{Index: index}
 	addEvents(out, records)
 	return out
@@ -140,7 +140,7 @@ func printEvents(index uint64, records []*eventlog.Record) *journal.Entry {
 
 func addEvents(out *journal.Entry, records []*eventlog.Record) {
 	for _, r := range records {
-		e := bareEvent(r)
+		e := BareEvent(r)
 		text := r.Text()
 		e.Text, e.OfJobs = text.String(), r.OfJobs()
 		if len(e.Devices) > 1 {
@@ -152,8 +152,8 @@ func addEvents(out *journal.Entry, records []*eventlog.Record) {
 	}
 }
 
-// bareEvent converts r to a journal event that has the fields that filters need, but no text.
-func bareEvent(r *eventlog.Record) journal.Event {
+// BareEvent converts r to a journal event that has the fields that filters need, but no text.
+func BareEvent(r *eventlog.Record) journal.Event {
 	e := journal.Event{Kind: printedKinds[r.Kind], Host: r.Host, Command: r.Command, End: (*journal.End)(r.Result)}
 	if r.Job != 0 {
 		e.Job = model.JobID(r.Job)
@@ -203,7 +203,7 @@ func addNames(line *journal.Line, v reflect.Value) {
 // withName appends name unless it is empty, already present or too long. A rejected command can
 // contain a name of any length.
 func withName(names []string, name string) []string {
-	if name == "" || len(name) > maxSummary || slices.Contains(names, name) {
+	if name == "" || len(name) > MaxSummary || slices.Contains(names, name) {
 		return names
 	}
 	return append(names, name)
@@ -239,4 +239,11 @@ func fieldsOf(t reflect.Type) []printedField {
 	}
 	printedFields.Store(t, fields)
 	return fields
+}
+
+// requestWords lists the commands whose events do not say who requested them. rc why appends the
+// phrase and the requester's name to the event's text, as in "(cleared by ann)".
+var requestWords = map[command.Kind]string{
+	command.KindJobChange:   "changed by ",
+	command.KindDeviceClear: "cleared by ", command.KindDeviceFault: "reported by ", command.KindHostDrain: "requested by ", command.KindLeaseExtend: "extended by ",
 }
