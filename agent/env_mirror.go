@@ -14,6 +14,7 @@ import (
 	"rcd/agent/shim"
 	"rcd/internal/auth/jobtoken"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -52,7 +53,7 @@ func (a *agent) prepareMirror(j *job, spec *shim.Spec, ordered *wire.StartJob) {
 	p.Program = a.deps.Exec
 	p.Path, p.Home = model.HostPath(p.Path), model.HostPath(p.Home)
 	spec.Site.Host = a.config.Host
-	if !samepath.Within(j.directory, p.Path) {
+	if !slashpath.Within(j.directory, p.Path) {
 		spec.Cwd = samepath.Moved(spec.Cwd, p.Path, j.directory)
 	}
 	derive := func(name, value string) {

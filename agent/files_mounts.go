@@ -15,6 +15,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/samepath"
 	"rcd/internal/files/volumedir"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -152,11 +153,11 @@ func neededPaths(start *wire.StartJob, as config.Account) []neededPath {
 		paths = append(paths, neededPath{path: project, name: "the project's path", covered: true},
 			neededPath{path: model.HostPath(m.Home), name: "the path of the mirrored home", covered: true})
 		for _, v := range start.Volumes {
-			if point := (samepath.Volume{Path: v.Path}).Point(project); !samepath.Within(point, project) {
+			if point := (samepath.Volume{Path: v.Path}).Point(project); !slashpath.Within(point, project) {
 				paths = append(paths, neededPath{path: point, name: fmt.Sprintf("the mount point of volume %q", v.Path), covered: true})
 			}
 		}
-		if samepath.Within(cwd, project) {
+		if slashpath.Within(cwd, project) {
 			cwd = ""
 		}
 	}

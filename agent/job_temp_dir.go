@@ -22,6 +22,7 @@ import (
 	"rcd/agent/shim"
 	"rcd/agent/tempdir"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -193,7 +194,7 @@ func tempWarnings(parent string, chosenErr, systemErr error) []string {
 // in /tmp or that of another job.
 func isOtherTempDisk(path string) bool {
 	path = filepath.Clean(path)
-	return hostenv.LeaseDirOf(path) == "" && !samepath.Within(path, "/tmp") && !samepath.Within(path, "/var/tmp")
+	return hostenv.LeaseDirOf(path) == "" && !slashpath.Within(path, "/tmp") && !slashpath.Within(path, "/var/tmp")
 }
 
 // tempParent is a candidate for the parent of a lease's directory.
@@ -237,8 +238,8 @@ func isCoveredByMirror(path string, start *wire.StartJob) bool {
 		return false
 	}
 	project := model.HostPath(start.Mirror.Path)
-	covers := func(v model.Volume) bool { return samepath.Within(path, samepath.Volume{Path: v.Path}.Point(project)) }
-	return samepath.Within(path, project) || slices.ContainsFunc(start.Volumes, covers)
+	covers := func(v model.Volume) bool { return slashpath.Within(path, samepath.Volume{Path: v.Path}.Point(project)) }
+	return slashpath.Within(path, project) || slices.ContainsFunc(start.Volumes, covers)
 }
 
 // checkTempMount returns an error unless the file system of a path is mounted and responds. It waits

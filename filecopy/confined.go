@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"rcd/internal/disk/room"
+	"rcd/internal/text/slashpath"
 )
 
 // ConfinedCommand is the rcd subcommand that serves a download-only copy of a job's files. Its
@@ -74,14 +75,10 @@ func withoutLinks(name string) string {
 	return filepath.Clean(name)
 }
 
-func isIn(path, dir string) bool {
-	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
-}
-
 // has reports whether name resolves to a path inside an allowed directory.
 func (c *confinedFiles) has(name string) bool {
 	path := resolved(name)
-	return slices.ContainsFunc(c.dirs, func(dir string) bool { return isIn(path, dir) })
+	return slices.ContainsFunc(c.dirs, func(dir string) bool { return slashpath.Within(path, dir) })
 }
 
 // hasEntry is like has, but also accepts a link in an allowed directory that points outside.
@@ -97,7 +94,7 @@ func (c *confinedFiles) hasEntry(name string) bool {
 // absolute pattern requires an lstat of each ancestor.
 func (c *confinedFiles) leadsIn(name string) bool {
 	path := resolved(name)
-	return path != "" && slices.ContainsFunc(c.dirs, func(dir string) bool { return isIn(dir, path) })
+	return path != "" && slices.ContainsFunc(c.dirs, func(dir string) bool { return slashpath.Within(dir, path) })
 }
 
 func (c *confinedFiles) refusal(what string) error {

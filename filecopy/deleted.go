@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rcd/internal/disk/room"
+	"rcd/internal/text/slashpath"
 )
 
 // ErrDeleted means that the host has deleted the job's directory. Errors that match it also match
@@ -22,7 +23,7 @@ func (d deletion) covers(name string) bool {
 	if d.Dir == "" || name == "~" || strings.HasPrefix(name, "~/") {
 		return false
 	}
-	return !filepath.IsAbs(name) || strings.HasPrefix(filepath.Clean(name)+"/", d.Dir+"/")
+	return !filepath.IsAbs(name) || slashpath.Within(filepath.Clean(name), d.Dir)
 }
 
 func (d deletion) coversAny(r *request) bool {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"rcd/internal/files/volumedir"
+	"rcd/internal/text/slashpath"
 )
 
 // checkMounted refuses an upload or a volume operation below a mount point whose file system is not
@@ -35,7 +36,7 @@ func checkMounted(r *request) error {
 	}
 	name = withoutLinks(name)
 	for point, isRequired := range points {
-		if isIn(name, point) && (isRequired || isEmptyDir(point)) && diskOf(name) == diskOf(point) {
+		if slashpath.Within(name, point) && (isRequired || isEmptyDir(point)) && diskOf(name) == diskOf(point) {
 			return fmt.Errorf("%s is not mounted on the host; ask an operator to mount it, and try again", printable(point))
 		}
 	}

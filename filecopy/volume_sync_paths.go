@@ -5,10 +5,10 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"rcd/internal/files/manifest"
 	"rcd/internal/files/volumedir"
+	"rcd/internal/text/slashpath"
 )
 
 // This file plans the sync of selected paths in an output volume. Jobs write all files in such a
@@ -26,9 +26,7 @@ type SyncPaths struct {
 
 // Covers reports whether the sync may change a path.
 func (s *SyncPaths) Covers(name string) bool {
-	contains := func(dir []byte) bool {
-		return string(dir) == "." || strings.HasPrefix(name+"/", string(dir)+"/")
-	}
+	contains := func(dir []byte) bool { return slashpath.WithinRelative(name, string(dir)) }
 	return slices.ContainsFunc(s.Paths, contains) && !slices.ContainsFunc(s.Keep, contains)
 }
 

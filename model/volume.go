@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"rcd/internal/text/slashpath"
 )
 
 // Limits on the volumes of one job. They bound the size of its stored record and of its selector.
@@ -117,10 +119,7 @@ func (v Volume) InProject() bool { return fs.ValidPath(v.Path) }
 
 // Contains reports whether name is the volume's mount point or a path below it. name must be clean,
 // and written like Path, which is normally relative to the project's root.
-func (v Volume) Contains(name string) bool {
-	rest, found := strings.CutPrefix(name, v.Path)
-	return found && (rest == "" || rest[0] == '/')
-}
+func (v Volume) Contains(name string) bool { return slashpath.Within(name, v.Path) }
 
 // IsOn reports whether a host has the volume.
 func (v Volume) IsOn(host string) bool { return len(v.Hosts) == 0 || slices.Contains(v.Hosts, host) }

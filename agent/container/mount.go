@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/mounttable"
+	"rcd/internal/text/slashpath"
 )
 
 // Mount is a directory of the host that the container has at the path Target.
@@ -112,24 +113,19 @@ type placed struct {
 	path string
 }
 
-// below reports whether a path is dir or below it.
-func below(path, dir string) bool {
-	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
-}
-
 func (s *stage) add(m placed) error {
 	requested := m.Target
 	// The path may lead through a link in another directory to a third place, where the container needs it.
-	if slices.ContainsFunc(s.all, func(o placed) bool { return below(m.Target, o.Target) && !below(m.path, o.path) }) {
+	if slices.ContainsFunc(s.all, func(o placed) bool { return slashpath.Within(m.Target, o.Target) && !slashpath.Within(m.path, o.path) }) {
 		m.Target = m.path
 	}
 	for i, top := range s.tops {
-		if below(m.Target, top.Target) && below(m.path, top.path) {
+		if slashpath.Within(m.Target, top.Target) && slashpath.Within(m.path, top.path) {
 			s.resolved[requested] = filepath.Join(top.Target, strings.TrimPrefix(m.path, top.path))
 			return s.mountInto(m, s.sources[i], filepath.Join(".", strings.TrimPrefix(m.path, top.path)))
 		}
 	}
-	if slices.ContainsFunc(s.tops, func(top placed) bool { return below(m.Target, top.Target) }) {
+	if slices.ContainsFunc(s.tops, func(top placed) bool { return slashpath.Within(m.Target, top.Target) }) {
 		return errors.New("directories in its path were replaced; submit the job again")
 	}
 	s.resolved[requested] = m.Target
@@ -144,7 +140,7 @@ func (s *stage) addMoved(m placed) error {
 		}
 	}
 	for i, top := range s.tops {
-		if !below(m.Target, top.Target) {
+		if !slashpath.Within(m.Target, top.Target) {
 			continue
 		}
 		// Otherwise the host would get the mount, too.

@@ -15,6 +15,7 @@ import (
 
 	"rcd/agent/probe"
 	"rcd/agent/proc"
+	"rcd/internal/text/slashpath"
 )
 
 // A job gets its GPUs in CUDA_VISIBLE_DEVICES, which it can change. So the device nodes of all
@@ -83,7 +84,7 @@ func sortedNodes(nodes []proc.DeviceNode) []proc.DeviceNode {
 // needsPart reports whether the holder of an instance, or with "" of a whole GPU, needs the node of
 // an entry in card.parts.
 func needsPart(held, part string) bool {
-	return held == "" || held == part || strings.HasPrefix(held, part+"/")
+	return held == "" || slashpath.Within(held, part)
 }
 
 // anyBound reports whether a device of the host is known to be a GPU. Then the others are not GPUs,

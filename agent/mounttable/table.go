@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"rcd/internal/text/slashpath"
 )
 
 // Mount is a line of /proc/PID/mountinfo.
@@ -103,7 +105,7 @@ func (t Table) Containing(path string) Mount {
 // Below returns the mounts inside a directory, without those at the directory itself.
 func (t Table) Below(dir string) (below Table) {
 	for _, m := range t {
-		if m.Point != dir && strings.HasPrefix(m.Point, strings.TrimSuffix(dir, "/")+"/") {
+		if m.Point != dir && slashpath.Within(m.Point, dir) {
 			below = append(below, m)
 		}
 	}
@@ -118,7 +120,7 @@ func (t Table) AutomountsIn(dir string) bool {
 // IsAutomounted reports whether m is at or below a directory that an automounter manages.
 func (t Table) IsAutomounted(m Mount) bool {
 	return slices.ContainsFunc(t, func(above Mount) bool {
-		return above.IsAutomounter() && strings.HasPrefix(m.Point+"/", above.Point+"/")
+		return above.IsAutomounter() && slashpath.Within(m.Point, above.Point)
 	})
 }
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/text/slashpath"
 )
 
 // Errors of cgroups.
@@ -85,7 +87,7 @@ func makeJobCgroup(path, owner string) error {
 // jobsCgroup returns the cgroup for the cgroups of new jobs.
 func jobsCgroup(own string) string {
 	dir := filepath.Join(filepath.Dir(own), jobsUnit)
-	if !within(dir, cgroupRoot()) || unix.Access(dir, unix.W_OK) != nil {
+	if !slashpath.Within(dir, cgroupRoot()) || unix.Access(dir, unix.W_OK) != nil {
 		return own
 	}
 	return dir
@@ -191,7 +193,7 @@ const cgroupLimit = 4096
 func cgroupPopulated(path string) (bool, error) {
 	raw, err := os.ReadFile(filepath.Join(path, "cgroup.events"))
 	if isGone(err) {
-		if root := cgroupRoot(); root == "" || !within(path, root) { // nothing is known about it
+		if root := cgroupRoot(); root == "" || !slashpath.Within(path, root) { // nothing is known about it
 			return false, fmt.Errorf("find cgroup %s: it is in no hierarchy at /sys/fs/cgroup", path)
 		}
 		return false, nil
@@ -312,7 +314,7 @@ func JobCgroups() ([]JobCgroup, error) {
 			return nil
 		case err != nil:
 			return err
-		case !d.IsDir() || !isJobCgroup(d.Name()) || within(own, path) || !trusted(d):
+		case !d.IsDir() || !isJobCgroup(d.Name()) || slashpath.Within(own, path) || !trusted(d):
 			return nil
 		}
 		c := JobCgroup{Path: path, Owner: ownerOf(path)}
@@ -335,9 +337,6 @@ func trusted(d fs.DirEntry) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && (stat.Uid == 0 || int(stat.Uid) == os.Geteuid())
 }
-
-// within reports whether a cgroup is dir or below it.
-func within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
 // IsJobCgroup reports whether the cgroup at path exists and was created for a job, rather than by
 // another program after the job's cgroup was removed.

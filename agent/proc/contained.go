@@ -3,6 +3,8 @@ package proc
 import (
 	"os"
 	"strconv"
+
+	"rcd/internal/text/slashpath"
 )
 
 // contained returns the processes of a target that are in another PID namespace than the caller.
@@ -22,7 +24,7 @@ func contained(t Target) (all []Process) {
 func Gather(t Target, cgroup string) (found, moved int, err error) {
 	for _, p := range contained(t) {
 		found++
-		if in, err := cgroupOfProcess(p.PID); err != nil || within(in, cgroup) || !Alive(p.ID) {
+		if in, err := cgroupOfProcess(p.PID); err != nil || slashpath.Within(in, cgroup) || !Alive(p.ID) {
 			continue
 		}
 		switch err := writeTo(cgroup, "cgroup.procs", strconv.Itoa(p.PID)); {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/clock"
+	"rcd/internal/text/slashpath"
 )
 
 const (
@@ -139,7 +140,7 @@ func Dying(p Process) bool {
 // Traceable reports whether Survivors will notice a process of the target for as long as it exists.
 func Traceable(t Target, p Process) bool {
 	if t.Cgroup != "" {
-		if in, err := cgroupOfProcess(p.PID); p.Zero() || err == nil && within(in, t.Cgroup) {
+		if in, err := cgroupOfProcess(p.PID); p.Zero() || err == nil && slashpath.Within(in, t.Cgroup) {
 			return true
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/text/slashpath"
 )
 
 // Check is the result of a search for leftover processes of jobs.
@@ -146,7 +148,7 @@ func (s *scan) cgroupsBeyond(known []Target, jobs string, counts func(markID str
 		return found, err
 	}
 	for _, c := range cgroups {
-		isKnown := slices.ContainsFunc(known, func(t Target) bool { return t.Cgroup != "" && within(c.Path, t.Cgroup) })
+		isKnown := slices.ContainsFunc(known, func(t Target) bool { return t.Cgroup != "" && slashpath.Within(c.Path, t.Cgroup) })
 		id := markIDOf(c.Path)
 		if !c.Populated || isKnown || !counts(id) {
 			continue

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/text/slashpath"
 )
 
 // Home is a directory of the job's account that the job sees at the path of the submitter's home.
@@ -77,7 +78,7 @@ func (m *mounter) mountHome() error {
 			return err
 		}
 	}
-	maps.DeleteFunc(m.owners, func(hidden string, _ uint32) bool { return Within(hidden, point) })
+	maps.DeleteFunc(m.owners, func(hidden string, _ uint32) bool { return slashpath.Within(hidden, point) })
 	m.Needed[point] = "its home directory"
 	m.outside = append(m.outside, mountedVolume{Path: homeKey, Point: m.Home.Path, ID: idOf(point)})
 	return nil

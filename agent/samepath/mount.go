@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/text/slashpath"
 )
 
 // maxSiblings limits the entries of a directory that is covered. Each takes a mount, and about 0.1 ms.
@@ -159,7 +161,7 @@ func isCover(dir string) bool {
 func (p Plan) unbind(dir string) {
 	own, _ := filepath.EvalSymlinks(p.Directory)
 	// An ancestor of the job's directory is still needed, and is never empty enough to be deleted.
-	if isCover(filepath.Dir(dir)) && !Within(own, dir) {
+	if isCover(filepath.Dir(dir)) && !slashpath.Within(own, dir) {
 		_ = unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) // fails for the cover's own directories
 	}
 }

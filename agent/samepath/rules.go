@@ -6,7 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
+
+	"rcd/internal/text/slashpath"
 )
 
 // Plan is what a job should see.
@@ -31,14 +32,9 @@ var (
 	systemDirs = []string{"/usr/share", "/var/lib", "/var/tmp", "/tmp", "/run", "/opt", "/home"}
 )
 
-// Within reports whether a clean path is dir or below it.
-func Within(path, dir string) bool {
-	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
-}
-
 // Moved returns what a path becomes if the directory from moves to another place.
 func Moved(path, from, to string) string {
-	if !Within(path, from) {
+	if !slashpath.Within(path, from) {
 		return path
 	}
 	return to + path[len(from):]
@@ -49,8 +45,8 @@ func (p Plan) Check() error {
 	if !filepath.IsAbs(p.Path) || filepath.Clean(p.Path) != p.Path {
 		return errors.New("it is not a Linux path")
 	}
-	hides := func(dir string) bool { return Within(dir, p.Path) }
-	overlaps := func(dir string) bool { return hides(dir) || Within(p.Path, dir) }
+	hides := func(dir string) bool { return slashpath.Within(dir, p.Path) }
+	overlaps := func(dir string) bool { return hides(dir) || slashpath.Within(p.Path, dir) }
 	if slices.ContainsFunc(systemDirs, hides) || slices.ContainsFunc(systemTrees, overlaps) {
 		return errors.New("that would hide system files")
 	}

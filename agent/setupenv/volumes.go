@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rcd/internal/text/slashpath"
 )
 
 // A build runs in a copy of the project that omits the volumes, and its products are never installed
@@ -11,7 +13,7 @@ import (
 
 // inVolume reports whether a path of the project is a mount point or below one.
 func (f *files) inVolume(name string) bool {
-	return slices.ContainsFunc(f.volumes, func(point string) bool { return strings.HasPrefix(name+"/", point+"/") })
+	return slices.ContainsFunc(f.volumes, func(point string) bool { return slashpath.Within(name, point) })
 }
 
 // leadsIntoVolume is inVolume for a path whose parents may be symbolic links.

@@ -20,6 +20,7 @@ import (
 	"rcd/agent/container"
 	"rcd/agent/proc"
 	"rcd/agent/spool"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -264,7 +265,7 @@ func (f *finder) mounts() (all []container.Mount, err error) {
 		// A directory below another one is there already. Root, and so the engine, may have no access to it
 		// by its path.
 		for _, other := range all {
-			if other.ReadOnly == readOnly && other.Path() == other.Target && m.Path() == m.Target && strings.HasPrefix(m.Target+"/", other.Target+"/") {
+			if other.ReadOnly == readOnly && other.Path() == other.Target && m.Path() == m.Target && slashpath.Within(m.Target, other.Target) {
 				return m.Dir.Close()
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rcd/agent/container"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 )
 
@@ -60,10 +61,8 @@ func (s *setting) hiding(file string) string {
 	return ""
 }
 
-// inDir reports whether a path is dir or below it.
-func inDir(file, dir string) bool {
-	return strings.HasPrefix(path.Clean(file)+"/", strings.TrimSuffix(path.Clean(dir), "/")+"/")
-}
+// inDir reports whether a path is dir or below it. Neither has to be clean.
+func inDir(file, dir string) bool { return slashpath.Within(path.Clean(file), path.Clean(dir)) }
 
 // commandInImage returns the arguments of the container, and whether they replace the entrypoint of its image.
 func (s Spec) commandInImage() (command []string, whole bool) {

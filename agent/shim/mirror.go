@@ -15,6 +15,7 @@ import (
 	"rcd/agent/samepath"
 	"rcd/agent/setupenv"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 )
 
@@ -185,7 +186,7 @@ func (s Spec) mountPointInContainer(p *container.Program, in *setting, path stri
 	}
 	var above container.Mount
 	for _, m := range p.Mounts {
-		if samepath.Within(plan.Path, m.Target) && (above.Dir == nil || samepath.Within(above.Target, m.Target)) {
+		if slashpath.Within(plan.Path, m.Target) && (above.Dir == nil || slashpath.Within(above.Target, m.Target)) {
 			above = m // the outermost, because the others are mounted into it
 		}
 	}

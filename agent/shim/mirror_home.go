@@ -12,18 +12,19 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/samepath"
+	"rcd/internal/text/slashpath"
 )
 
 // wantsHome reports whether the job has --mirror-home, and neither its project nor a volume provides that path.
 func (s Spec) wantsHome() bool {
 	p := s.Project
-	provides := func(v samepath.Volume) bool { return samepath.Within(p.Home, v.Point(p.Path)) }
-	return p.Home != "" && !samepath.Within(p.Home, p.Path) && !slices.ContainsFunc(s.volumes(), provides)
+	provides := func(v samepath.Volume) bool { return slashpath.Within(p.Home, v.Point(p.Path)) }
+	return p.Home != "" && !slashpath.Within(p.Home, p.Path) && !slices.ContainsFunc(s.volumes(), provides)
 }
 
 // inMirroredHome reports whether a path exists only through the home mount. The caller must run as the job's account.
 func (s Spec) inMirroredHome(path string) bool {
-	return s.Project != nil && s.wantsHome() && samepath.Within(path, s.Project.Home) && !samepath.HostHasHome(s.Project.Home)
+	return s.Project != nil && s.wantsHome() && slashpath.Within(path, s.Project.Home) && !samepath.HostHasHome(s.Project.Home)
 }
 
 // makeHome returns the home to mount, and creates the submitter's directory in a shared account.
@@ -75,7 +76,7 @@ func (s Spec) homeOnHost() (home samepath.Home, err error) {
 // It returns the zero value if it adds no mount. The caller closes the mount.
 func (s Spec) addHome(p *container.Program, in *setting) (home samepath.Home, err error) {
 	overlaps := func(m container.Mount) bool {
-		return samepath.Within(s.Project.Home, m.Target) || samepath.Within(m.Target, s.Project.Home)
+		return slashpath.Within(s.Project.Home, m.Target) || slashpath.Within(m.Target, s.Project.Home)
 	}
 	if !s.wantsHome() || slices.ContainsFunc(p.Mounts, overlaps) {
 		return home, nil

@@ -16,6 +16,7 @@ import (
 	"rcd/agent/samepath"
 	"rcd/agent/spool"
 	"rcd/internal/files/volumedir"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -35,7 +36,7 @@ func listNeighbors(project model.Mirror, home samepath.Home) *neighbors {
 		return n // the host shares the submitter's file system
 	}
 	seen := []string{filepath.Dir(project.Path)}
-	for dir := filepath.Dir(seen[0]); dir != filepath.Dir(dir) && samepath.Within(dir, project.Home); dir = filepath.Dir(dir) {
+	for dir := filepath.Dir(seen[0]); dir != filepath.Dir(dir) && slashpath.Within(dir, project.Home); dir = filepath.Dir(dir) {
 		seen = append(seen, dir)
 	}
 	for _, dir := range slices.Compact(append(seen, project.Home)) {

@@ -13,6 +13,7 @@ import (
 	"rcd/agent/proc"
 	"rcd/agent/samepath"
 	"rcd/agent/spool"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 )
 
@@ -74,7 +75,7 @@ func (s *supervisor) keepMounted(ctx context.Context, m *samepath.Mount, job pro
 		}
 	}
 	if home := m.Home(); home.Path != "" {
-		if samepath.Within(s.order.Spec.Project.Path, home.Path) {
+		if slashpath.Within(s.order.Spec.Project.Path, home.Path) {
 			paths += " (in " + home.Dir + ")"
 		} else {
 			paths += " or " + home.Path

@@ -11,6 +11,7 @@ import (
 
 	"rcd/agent/samepath"
 	"rcd/agent/spool"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -51,7 +52,7 @@ func (s Spec) volumeSource(path string) (source string, inVolume bool) {
 		if !v.InProject() {
 			point = v.Point(s.Project.Path)
 		}
-		if samepath.Within(path, point) {
+		if slashpath.Within(path, point) {
 			return samepath.Moved(path, point, filepath.Join(v.Dir, v.Subdir)), true
 		}
 	}
@@ -71,7 +72,7 @@ func (f *finder) awaitVolumes() {
 // point, or inside it. Copies of the job's results also start there, and do not see the volume.
 func (f *finder) createCwdForVolumes() {
 	cwd, inProject := strings.CutPrefix(filepath.Clean(f.Cwd), f.Directory+"/")
-	isRelated := func(v model.Volume) bool { return v.Contains(cwd) || samepath.Within(v.Path, cwd) }
+	isRelated := func(v model.Volume) bool { return v.Contains(cwd) || slashpath.Within(v.Path, cwd) }
 	if inProject && slices.ContainsFunc(f.Volumes, isRelated) {
 		dir, _ := f.samePath().OpenMountPoint(cwd) // the mount reports errors
 		_ = dir.Close()

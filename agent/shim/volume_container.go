@@ -7,6 +7,7 @@ import (
 	"rcd/agent/container"
 	"rcd/agent/samepath"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 )
 
@@ -63,7 +64,7 @@ func (s *supervisor) addVolumes(p *container.Program, in *setting, volumes []ope
 		mount.Target = v.Point(s.order.Spec.Project.Path)
 		for _, other := range p.Mounts {
 			isHome := other.Target == p.Env[hostenv.MirrorHomeEnv]
-			if other.Moved && !isHome && samepath.Within(mount.Target, other.Target) {
+			if other.Moved && !isHome && slashpath.Within(mount.Target, other.Target) {
 				return v.Failure(samepath.BadMountPoint, fmt.Errorf("it overlaps %s", other.Target))
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"rcd/internal/files/bundle"
+	"rcd/internal/text/slashpath"
 )
 
 // deletedSuffix names the file that lists the paths a job deleted, each terminated by a NUL.
@@ -42,7 +42,7 @@ func (d *Dirs) RecordDeletions(dir string) error {
 	listed := listings{root: root}
 	for r := (&baselineReader{in: bufio.NewReaderSize(f, 64<<10)}); r.advance(); {
 		name := string(r.path)
-		if bundle.Within(name, gitDir) || listed.find(name) {
+		if slashpath.Within(name, gitDir) || listed.find(name) {
 			continue
 		}
 		if _, err := root.Lstat(name); errors.Is(err, fs.ErrNotExist) {

@@ -19,6 +19,7 @@ import (
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/bundle/unpack"
 	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 )
 
@@ -35,12 +36,12 @@ type Selection struct {
 
 // covers reports whether entry is at or below one of paths. An empty list covers everything.
 func covers(paths []string, entry string) bool {
-	return len(paths) == 0 || slices.ContainsFunc(paths, func(p string) bool { return p == "." || bundle.Within(entry, p) })
+	return len(paths) == 0 || slashpath.WithinAny(entry, paths)
 }
 
 // leadsTo reports whether dir is one of paths or an ancestor of one.
 func leadsTo(dir string, paths []string) bool {
-	return slices.ContainsFunc(paths, func(p string) bool { return bundle.Within(p, dir) })
+	return slices.ContainsFunc(paths, func(p string) bool { return slashpath.Within(p, dir) })
 }
 
 const gitDir = ".git"
@@ -251,7 +252,7 @@ func namesOf(dir, mirror string) []string {
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 		names = append(names, resolved)
 	}
-	if mirror != "" && !bundle.Within(dir, mirror) {
+	if mirror != "" && !slashpath.Within(dir, mirror) {
 		names = append(names, mirror)
 	}
 	return names
@@ -262,7 +263,7 @@ func namesOf(dir, mirror string) []string {
 func portableTarget(link, target string, names []string) string {
 	for _, dir := range names {
 		below := strings.TrimLeft(strings.TrimPrefix(target, dir), "/")
-		if !bundle.Within(target, dir) || !filepath.IsLocal("./"+below) {
+		if !slashpath.Within(target, dir) || !filepath.IsLocal("./"+below) {
 			continue
 		}
 		// Avoid filepath.Rel, which would wrongly collapse a ".." that follows a symlink.

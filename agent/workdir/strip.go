@@ -14,6 +14,7 @@ import (
 
 	"rcd/internal/disk/room"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 )
 
@@ -253,7 +254,7 @@ func (d *Dirs) removeInputs(ctx context.Context, e entry, root *os.Root, work Se
 // removeExcept removes path recursively, but preserves cwd and its ancestors, because copy jobs
 // start in cwd.
 func removeExcept(root *os.Root, path, cwd string) error {
-	if !bundle.Within(cwd, path) {
+	if !slashpath.Within(cwd, path) {
 		return removeBelow(root, path)
 	}
 	if info, err := root.Lstat(path); err != nil || !info.IsDir() {

@@ -11,6 +11,7 @@ import (
 
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 )
 
@@ -50,7 +51,7 @@ func (e *HiddenError) Error() string {
 // hidingPoint returns the mount point that hides a file, or "". Placeholders do not count.
 func hidingPoint(points []string, file string) string {
 	for _, point := range points {
-		if bundle.Within(file, point) && !worktree.IsPlaceholder(file) {
+		if slashpath.Within(file, point) && !worktree.IsPlaceholder(file) {
 			return point
 		}
 	}
@@ -59,7 +60,7 @@ func hidingPoint(points []string, file string) string {
 
 // isSeeded reports whether an inherited result is replaced by a volume; see Job.Seeded.
 func (p *plan) isSeeded(e bundle.Entry) bool {
-	return slices.ContainsFunc(p.job.Seeded, func(point string) bool { return bundle.Within(string(e.Path), point) })
+	return slices.ContainsFunc(p.job.Seeded, func(point string) bool { return slashpath.Within(string(e.Path), point) })
 }
 
 // noteHidden sets p.hidden if a volume would hide an inherited result. Later attempts do not fail

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"rcd/internal/text/slashpath"
 )
 
 // checkImports checks the imports of a package against the layers and the owners.
 func checkImports(r *report, name string, files []file) {
-	if below(name, "internal") {
+	if slashpath.Within(name, "internal") {
 		checkInternalImports(r, name, files)
 	}
 	if isBeside(name) {
@@ -43,7 +45,7 @@ func checkInternalImports(r *report, name string, files []file) {
 	for _, f := range files {
 		for _, spec := range f.syntax.Imports {
 			own, ok := strings.CutPrefix(importPath(spec), "rcd/")
-			if !ok || below(own, "internal") {
+			if !ok || slashpath.Within(own, "internal") {
 				continue
 			}
 			if !f.test || isBeside(name) || isBeside(own) {
@@ -80,7 +82,7 @@ func whyNotLayer(rel string, layer int, test bool) string {
 func whyNotGroup(rel, name string, test bool) string {
 	for _, chain := range groups {
 		position := func(path string) int {
-			return slices.IndexFunc(chain, func(dir string) bool { return below(path, dir) })
+			return slices.IndexFunc(chain, func(dir string) bool { return slashpath.Within(path, dir) })
 		}
 		if own, theirs := position(name), position(rel); !test && own >= 0 && theirs > own {
 			return chain[theirs] + " imports " + chain[own] + ", and never the reverse"
@@ -95,7 +97,7 @@ func whyNotOwner(path, rel string, test bool) string {
 		return "" // standard library
 	}
 	for root, who := range owners {
-		if !below(path, root) {
+		if !slashpath.Within(path, root) {
 			continue
 		}
 		if slices.Contains(who, anyone) || slices.Contains(who, rel) || (test && slices.Contains(who, testsOnly)) {

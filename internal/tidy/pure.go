@@ -9,6 +9,8 @@ import (
 
 	"golang.org/x/tools/go/packages"
 	"golang.org/x/tools/go/types/typeutil"
+
+	"rcd/internal/text/slashpath"
 )
 
 // checkPure checks that a package uses no clock, randomness, I/O, goroutine, float or map order.
@@ -52,7 +54,7 @@ type pureVisitor struct {
 func (v *pureVisitor) imports(f *ast.File) {
 	for _, spec := range f.Imports {
 		for _, root := range impureImports {
-			if path := importPath(spec); below(path, root) {
+			if path := importPath(spec); slashpath.Within(path, root) {
 				v.report.at(spec.Pos(), "import of %s: the state machine must not use a clock, randomness, I/O or the environment", path)
 			}
 		}

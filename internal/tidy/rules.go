@@ -1,6 +1,6 @@
 package tidy
 
-import "strings"
+import "rcd/internal/text/slashpath"
 
 // maxLines is the maximum length of a Go file, including tests.
 const maxLines = 800
@@ -175,6 +175,7 @@ var layers = map[string]int{
 	"internal/text/gpumodel":  1,
 	"internal/text/nearest":   1,
 	"internal/text/oldtext":   3,
+	"internal/text/slashpath": 0,
 	"internal/text/steps":     2,
 	"internal/text/suggest":   1,
 	"internal/text/textfile":  0,
@@ -252,7 +253,8 @@ var owners = map[string][]string{
 // pure contains the packages of the replicated state machine. Only their own source is checked, not
 // that of their imports.
 var pure = []string{"fsm", "fsm/command", "scheduler", "model", "model/selector",
-	"internal/text/textfmt", "internal/text/steps", "internal/text/suggest", "internal/text/typed", "internal/fair", "internal/sorted", "internal/auth/jobtoken"}
+	"internal/text/slashpath", "internal/text/steps", "internal/text/suggest", "internal/text/textfmt", "internal/text/typed",
+	"internal/fair", "internal/sorted", "internal/auth/jobtoken"}
 
 // displayFiles are the prefixes of the files of fsm that only explain the state.
 var displayFiles = []string{"explain", "forecast", "listing", "survey", "why"}
@@ -272,15 +274,10 @@ var impureTime = map[string]bool{
 	"Local": true, "LoadLocation": true,
 }
 
-// below reports whether path is root or a path under it.
-func below(path, root string) bool {
-	return path == root || strings.HasPrefix(path, root+"/")
-}
-
 // isBeside reports whether the package is outside the layers.
 func isBeside(path string) bool {
 	for _, root := range beside {
-		if below(path, root) {
+		if slashpath.Within(path, root) {
 			return true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"rcd/internal/codec"
 	"rcd/internal/files/pathorder"
+	"rcd/internal/text/slashpath"
 )
 
 const (
@@ -155,10 +156,7 @@ type Entry struct {
 func ComparePaths(a, b []byte) int { return pathorder.Compare(a, b) }
 
 // Within reports whether path is dir or below it.
-func Within(path, dir string) bool {
-	rest, ok := strings.CutPrefix(path, dir)
-	return ok && (rest == "" || rest[0] == '/')
-}
+func Within(path, dir string) bool { return slashpath.Within(path, dir) }
 
 // EncodeList encodes entries as a list object. The caller must ensure that it fits in MaxObject.
 func EncodeList(entries []Entry) []byte { return codec.MustMarshal(entries) }

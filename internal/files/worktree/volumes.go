@@ -10,14 +10,12 @@ import (
 	"strings"
 
 	"rcd/internal/files/filename"
+	"rcd/internal/text/slashpath"
 )
 
 // InVolume reports whether a path is at or below one of the tree's mount points.
 func (t *Tree) InVolume(name string) bool {
-	return slices.ContainsFunc(t.Volumes, func(mountPoint string) bool {
-		rest, found := strings.CutPrefix(name, mountPoint)
-		return found && (rest == "" || rest[0] == '/')
-	})
+	return slices.ContainsFunc(t.Volumes, func(mountPoint string) bool { return slashpath.Within(name, mountPoint) })
 }
 
 // volumeExcludes returns the arguments that keep git ls-files in dir from reading the volumes.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/model"
 )
 
@@ -40,8 +41,8 @@ func (p outsidePath) parent() outsidePath {
 
 // isBelow reports whether name is dir or is inside it.
 func isBelow(name, dir string) bool {
-	relative, err := filepath.Rel(dir, name)
-	return err == nil && filepath.IsLocal(relative)
+	_, inside := localpath.Below(dir, name)
+	return inside
 }
 
 // localPath converts a path from a job's command or logs to a path on this machine. A relative path

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/yamlconf"
 )
 
@@ -73,7 +74,7 @@ func appendFile(path, text string) error {
 // prepareChosenDirectory lets the controller write to the directory that its configuration names. One that
 // exists keeps its owner and mode, because other programs may use it.
 func (s *setup) prepareChosenDirectory(ctx context.Context, dir string) error {
-	if strings.HasPrefix(dir+"/", s.serve.DataDir+"/") {
+	if slashpath.Within(dir, s.serve.DataDir) {
 		s.warnf("the backups are inside the data directory and would be lost with it; set %q in %s, and run rcd init again", strings.TrimSpace(backupLine), controllerFile)
 		return nil
 	}

@@ -20,6 +20,7 @@ import (
 	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
 	"rcd/internal/net/pki"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 	"rcd/internal/text/yamlconf"
 	"rcd/raftnode"
@@ -45,7 +46,7 @@ func (s *setup) inspect(ctx context.Context) error {
 		return unstartable
 	}
 	for _, hidden := range []string{"/home", "/root"} { // by ProtectHome
-		if strings.HasPrefix(s.serve.DataDir+"/", s.path(hidden)+"/") {
+		if slashpath.Within(s.serve.DataDir, s.path(hidden)) {
 			return fmt.Errorf("the unit %s cannot access %s; move that directory to %s, and remove the data setting", controllerUnit, s.serve.DataDir, controllerData)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/bundle/unpack"
+	"rcd/internal/text/slashpath"
 )
 
 // Source is one stored bundle of results.
@@ -116,7 +117,7 @@ func (r *Results) within(name string) []unpack.Located {
 		return bundle.ComparePaths(e.Path, name)
 	})
 	count, _ := slices.BinarySearchFunc(r.entries[first:], name, func(e unpack.Located, name string) int {
-		if bundle.Within(string(e.Path), name) {
+		if slashpath.Within(string(e.Path), name) {
 			return -1
 		}
 		return 1

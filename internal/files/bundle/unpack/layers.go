@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/slashpath"
 )
 
 // Layer is a set of files to extract, merged from one or more bundles by Entries.
@@ -108,7 +109,7 @@ func (l Layer) Entries(ctx context.Context) iter.Seq2[Located, error] {
 			case err != nil, to == "":
 			case l.Only == "":
 				e.Path = slices.Concat([]byte(to+"/"), e.Path)
-			case bundle.Within(string(e.Path), l.Only):
+			case slashpath.Within(string(e.Path), l.Only):
 				e.Path = slices.Concat([]byte(to), e.Path[len(l.Only):])
 			default:
 				continue
@@ -125,10 +126,10 @@ func (l Layer) Entries(ctx context.Context) iter.Seq2[Located, error] {
 
 func (l Layer) includes(e bundle.Entry) bool {
 	return len(l.Within) == 0 || slices.ContainsFunc(l.Within, func(p string) bool {
-		if p == "." || bundle.Within(string(e.Path), p) {
+		if slashpath.WithinRelative(string(e.Path), p) {
 			return true
 		}
-		return e.Type == bundle.Dir && bundle.Within(p, string(e.Path)) // a parent of p
+		return e.Type == bundle.Dir && slashpath.Within(p, string(e.Path)) // a parent of p
 	})
 }
 

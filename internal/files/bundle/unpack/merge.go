@@ -7,6 +7,7 @@ import (
 
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/rankcopy"
+	"rcd/internal/text/slashpath"
 )
 
 // Part is one bundle in a layer. If a layer has several parts, each must be sorted by
@@ -86,7 +87,7 @@ func Locate(ctx context.Context, parts []Part) iter.Seq2[Located, error] {
 			if !ok {
 				return
 			}
-			if leaf != "" && bundle.Within(string(e.Path), leaf) {
+			if leaf != "" && slashpath.Within(string(e.Path), leaf) {
 				continue
 			}
 			if e.Type != bundle.Dir {
