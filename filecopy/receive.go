@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"rcd/internal/disk/filelock"
 )
 
 const (
@@ -593,7 +595,7 @@ func (r *receiver) finish(ctx context.Context) error {
 		}
 	} else if r.target.interrupted() {
 		err := r.prune()
-		share(r.target.using)
+		filelock.ShareDir(r.target.using)
 		if err != nil {
 			return err
 		}

@@ -19,15 +19,6 @@ import (
 
 // Differences between Unix and Windows, see also system_windows.go.
 
-// lock locks an open file. It returns false only if another process has locked it, and not if the
-// file system has no locks.
-func lock(f *os.File) bool {
-	return !errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
-}
-
-// share locks an open directory together with others. It waits while another process has it alone.
-func share(dir *os.File) { _ = syscall.Flock(int(dir.Fd()), syscall.LOCK_SH) }
-
 // isPrivate reports whether only this user can read and write a file.
 func isPrivate(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)

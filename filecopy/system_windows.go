@@ -5,21 +5,10 @@ import (
 	"errors"
 	"io/fs"
 	"math"
-	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/windows"
 )
-
-func lock(f *os.File) bool {
-	// Other processes cannot read a locked range, so it is behind the end of every file.
-	at := windows.Overlapped{OffsetHigh: math.MaxInt32}
-	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &at)
-	return !errors.Is(err, windows.ERROR_LOCK_VIOLATION) && !errors.Is(err, windows.ERROR_IO_PENDING)
-}
-
-// share does nothing: a directory cannot be renamed while another process uses it.
-func share(*os.File) {}
 
 // isPrivate does not check the owner: the permissions come from the directory.
 func isPrivate(info fs.FileInfo) bool { return info.Mode().IsRegular() }

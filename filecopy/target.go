@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 	"unicode/utf8"
+
+	"rcd/internal/disk/filelock"
 )
 
 // target is an open destination.
@@ -129,7 +131,7 @@ func (t *target) openStage() error {
 		return err
 	}
 	if t.using, err = t.root.Open("."); err == nil {
-		share(t.using)
+		filelock.ShareDir(t.using)
 	}
 	return err
 }
@@ -140,10 +142,10 @@ func (t *target) interrupted() bool {
 	if !t.resumed {
 		return false
 	}
-	if lock(t.using) && t.is(t.stage) {
+	if filelock.TryReadable(t.using) && t.is(t.stage) {
 		return true
 	}
-	share(t.using) // a failed attempt has released the lock
+	filelock.ShareDir(t.using) // a failed attempt has released the lock
 	return false
 }
 
@@ -279,7 +281,7 @@ func openPart(dir *os.Root, dest string) (*part, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !lock(f) {
+		if !filelock.TryReadable(f) {
 			if earlier != nil {
 				earlier.Close()
 			}

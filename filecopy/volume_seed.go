@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/internal/clock"
+	"rcd/internal/disk/filelock"
 	"rcd/internal/files/volumedir"
 	"rcd/internal/text/textfmt"
 )
@@ -65,7 +66,7 @@ func (v *hostVolume) tryLockStage() (locked *target, err error) {
 		}
 	}()
 	// After locking, verify that another copy has not renamed or replaced the staging directory.
-	if t.using, err = t.root.Open("."); err != nil || !lock(t.using) || !t.is(t.stage) {
+	if t.using, err = t.root.Open("."); err != nil || !filelock.TryReadable(t.using) || !t.is(t.stage) {
 		return nil, err
 	}
 	if _, err := t.parent.Lstat(t.name); err == nil { // another copy has just finished

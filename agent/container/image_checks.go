@@ -3,15 +3,14 @@ package container
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
+	"rcd/internal/disk/filelock"
 	"rcd/model"
 )
 
@@ -73,7 +72,7 @@ func (c Container) obtainForArray(ctx context.Context, name string, progress io.
 		return c.obtain(ctx, name, "", progress)
 	}
 	defer func() { _ = record.Close() }()
-	for errors.Is(syscall.Flock(int(record.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+	for !filelock.Try(record) {
 		select {
 		case <-ctx.Done():
 			return Image{}, fmt.Errorf("wait for another job of the array to download image %s: %w", name, ctx.Err())

@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"rcd/agent/proc"
+	"rcd/internal/disk/filelock"
 )
 
 // VS Code keeps each version of its server in ~/.vscode-server/cli/servers/VERSION, and no variable changes
@@ -63,7 +62,7 @@ func awaitTurn(path, lease string, turn time.Duration) (done func(), err error) 
 	if err != nil {
 		return nil, err
 	}
-	_ = unix.Flock(int(f.Fd()), unix.LOCK_EX) // some network shares have no locks
+	_ = filelock.Wait(f) // some network shares have no locks
 	last := make([]byte, len(lease))
 	n, _ := f.ReadAt(last, 0)
 	if info, err := f.Stat(); err == nil && n > 0 && string(last) != lease {

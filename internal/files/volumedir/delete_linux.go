@@ -12,6 +12,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/disk/filelock"
 )
 
 // This file deletes the files of managed volumes. Their paths have the form
@@ -225,9 +227,7 @@ func (d dir) lockSync(name string) (unlock func(), _ error) {
 
 // lockFile locks f exclusively without waiting. It takes ownership of f, which unlock closes.
 func lockFile(f *os.File) (unlock func(), _ error) {
-	// Only EWOULDBLOCK means that the lock is taken. Any other error means that the file system
-	// does not support locks, so proceed without one.
-	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+	if !filelock.Try(f) {
 		_ = f.Close()
 		return nil, errors.New("the volume is still being copied, synced or deleted; stop that command first")
 	}

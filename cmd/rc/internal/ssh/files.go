@@ -13,6 +13,7 @@ import (
 	"rcd/internal/auth/login"
 	"rcd/internal/auth/sshkey"
 	"rcd/internal/disk/durable"
+	"rcd/internal/disk/filelock"
 	"rcd/wire"
 )
 
@@ -50,11 +51,14 @@ func (f *Files) change(write func() error) error {
 	if err := os.MkdirAll(f.Dir, 0o700); err != nil {
 		return err
 	}
-	unlock, err := lockDir(f.Dir)
+	lock, err := openLock(f.Dir)
 	if err != nil {
 		return err
 	}
-	defer unlock()
+	defer func() { _ = lock.Close() }()
+	if err := filelock.Wait(lock); err != nil {
+		return fmt.Errorf("lock %s: %w", f.Dir, err)
+	}
 	return write()
 }
 
