@@ -5,19 +5,17 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"rcd/fsm"
 	"rcd/fsm/command"
+	"rcd/internal/auth/credfile"
 	"rcd/internal/clock"
-	"rcd/internal/disk/durable"
 	"rcd/internal/net/pki"
 	"rcd/model"
 	"rcd/raftnode"
@@ -56,18 +54,11 @@ func (c Credentials) keyring(node string, names func() []string) (*pki.Keyring, 
 	return k, k.SetLinks(c.Links)
 }
 
-const credentialsFile = "credentials.json"
+const credentialsFile = credfile.Name
 
 // Store writes the credentials into a data directory, which it creates if necessary.
 func (c Credentials) Store(dataDir string) error {
-	data, err := json.MarshalIndent(c, "", "  ")
-	if err == nil {
-		err = os.MkdirAll(dataDir, 0o700)
-	}
-	if err == nil {
-		err = durable.WriteFile(filepath.Join(dataDir, credentialsFile), append(data, '\n'), 0o600)
-	}
-	if err != nil {
+	if err := credfile.Write(dataDir, c); err != nil {
 		return fmt.Errorf("store the credentials of the cluster: %w", err)
 	}
 	return nil
@@ -95,21 +86,20 @@ func loadCredentials(config Config) (Credentials, error) {
 
 // readCredentials is loadCredentials, but returns no secret instead of creating one.
 func readCredentials(config Config) (c Credentials, err error) {
-	path := filepath.Join(config.DataDir, credentialsFile)
-	data, err := os.ReadFile(path)
+	err = credfile.Read(config.DataDir, &c)
+	if err == nil && len(c.Secret) < pki.MinSecret {
+		err = pki.ErrShortSecret
+	}
 	switch {
 	case err == nil:
-		if err = json.Unmarshal(data, &c); err == nil && len(c.Secret) < pki.MinSecret {
-			err = pki.ErrShortSecret
-		}
-		if err != nil {
-			return c, &CredentialsError{Path: path, Cause: fmt.Errorf("read the credentials of the cluster: %s is damaged (%w)", path, err)}
-		}
 		return c, nil
-	case !errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist):
+		return Credentials{Secret: config.ClusterKey}, nil
+	case errors.As(err, new(*fs.PathError)):
 		return c, fmt.Errorf("read the credentials of the cluster: %w", err)
 	}
-	return Credentials{Secret: config.ClusterKey}, nil
+	path := filepath.Join(config.DataDir, credentialsFile)
+	return c, &CredentialsError{Path: path, Cause: fmt.Errorf("read the credentials of the cluster: %s is damaged (%w)", path, err)}
 }
 
 // checkCluster returns an error if the credentials are those of another cluster than that of the data

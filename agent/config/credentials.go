@@ -2,14 +2,12 @@ package config
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
-	"rcd/internal/disk/durable"
+	"rcd/internal/auth/credfile"
 	"rcd/internal/net/pki"
 	"rcd/internal/text/textfile"
 )
@@ -26,18 +24,9 @@ type Credentials struct {
 // ErrNotJoined means that neither the configuration nor the credentials contain controllers.
 var ErrNotJoined = errors.New("no controllers: run rcd join with a join code for agents, or list the --listen addresses with controllers: [HOST:PORT, …]")
 
-const credentialsFile = "credentials.json"
-
 // Store writes the credentials into a data directory, which it creates if necessary.
 func (c Credentials) Store(dataDir string) error {
-	data, err := json.MarshalIndent(c, "", "  ")
-	if err == nil {
-		err = os.MkdirAll(dataDir, 0o700)
-	}
-	if err == nil {
-		err = durable.WriteFile(filepath.Join(dataDir, credentialsFile), append(data, '\n'), 0o600)
-	}
-	if err != nil {
+	if err := credfile.Write(dataDir, c); err != nil {
 		return fmt.Errorf("store the credentials of this host: %w", err)
 	}
 	return nil
@@ -45,15 +34,7 @@ func (c Credentials) Store(dataDir string) error {
 
 // loadCredentials returns the credentials in a data directory, or the zero value if there are none.
 func loadCredentials(dataDir string) (c Credentials, err error) {
-	path := filepath.Join(dataDir, credentialsFile)
-	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return c, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(data, &c)
-	}
-	if err != nil {
+	if err := credfile.Read(dataDir, &c); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return c, fmt.Errorf("read the credentials of this host: %w; run rcd join again", err)
 	}
 	return c, nil

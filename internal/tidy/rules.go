@@ -128,6 +128,7 @@ var layers = map[string]int{
 	"wire":             2,
 
 	"internal/auth/adminkey": 3,
+	"internal/auth/credfile": 1,
 	"internal/auth/jobtoken": 0,
 	"internal/auth/login":    3,
 	"internal/auth/mask":     0,

@@ -62,11 +62,7 @@ func Write(dir string, self mux.Identity, ca *pki.Authority, own string, others 
 	if k.Private, err = x509.MarshalPKCS8PrivateKey(cert.PrivateKey); err != nil {
 		return Key{}, err
 	}
-	data, err := json.MarshalIndent(k, "", "  ")
-	if err != nil {
-		return Key{}, err
-	}
-	return k, durable.WriteFile(filepath.Join(dir, File), append(data, '\n'), 0o600)
+	return k, durable.WriteJSON(filepath.Join(dir, File), k, 0o600)
 }
 
 // Dial connects to the API of the controller at an address, as an administrator with the name of the

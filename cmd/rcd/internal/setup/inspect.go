@@ -19,15 +19,13 @@ import (
 	"rcd/agent/state"
 	"rcd/cmd/rcd/internal/firstformat"
 	"rcd/controller"
+	"rcd/internal/auth/credfile"
 	"rcd/internal/net/pki"
 	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 	"rcd/internal/text/yamlconf"
 	"rcd/raftnode"
 )
-
-// credentialsFile is in the data directories of controllers and agents.
-const credentialsFile = "credentials.json"
 
 // dataDropIn lets the unit of the controller write to a data directory other than the default.
 const dataDropIn = unitDir + "/rcd-serve.service.d/data.conf"
@@ -121,7 +119,7 @@ func (s *setup) port() string {
 
 func (s *setup) readController() error {
 	var stored controller.Credentials
-	if err := readJSON(filepath.Join(s.serve.DataDir, credentialsFile), &stored); err != nil {
+	if err := readJSON(filepath.Join(s.serve.DataDir, credfile.Name), &stored); err != nil {
 		return err
 	}
 	s.isController = stored.Secret != "" || raftnode.HasLog(s.serve.DataDir)
@@ -151,7 +149,7 @@ func (s *setup) readAgent() (listsControllers bool, err error) {
 		}
 	}
 	var stored config.Credentials
-	if err := readJSON(filepath.Join(s.agentDir, credentialsFile), &stored); err != nil {
+	if err := readJSON(filepath.Join(s.agentDir, credfile.Name), &stored); err != nil {
 		return false, err
 	}
 	env := s.environment(agentEnv)
