@@ -1,6 +1,7 @@
 package setupenv
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/url"
 	"os"
@@ -9,6 +10,7 @@ import (
 
 	"rcd/internal/jobenv/condameta"
 	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/jobenv/pipformat"
 )
 
 // origin says where a package was installed from.
@@ -150,15 +152,6 @@ func readOrigin(env, info, version string) distribution {
 
 func readMetadata(file string) (name, version string) {
 	text, _ := os.ReadFile(file)
-	for line := range strings.Lines(string(text)) {
-		if value, ok := strings.CutPrefix(line, "Name:"); ok {
-			name = packagelist.Normalize(strings.TrimSpace(value))
-		} else if value, ok := strings.CutPrefix(line, "Version:"); ok {
-			version = strings.TrimSpace(value)
-		}
-		if name != "" && version != "" {
-			break
-		}
-	}
-	return name, version
+	m, _ := pipformat.ReadMetadata(bytes.NewReader(text), nil) // a damaged file may still have both
+	return packagelist.Normalize(m.Name), m.Version
 }

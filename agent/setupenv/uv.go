@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"rcd/internal/jobenv/pipformat"
 )
 
 // callsUV reports whether a text for a shell runs uv.
@@ -84,15 +86,19 @@ func pipSettings() map[string]string {
 	default:
 		files = append(files, os.Getenv("HOME")+"/.pip/pip.conf", configHome()+"/pip/pip.conf")
 	}
-	sections := map[string]map[string]string{"[global]": {}, "[install]": {}}
+	sections := map[string]map[string]string{"global": {}, "install": {}}
 	for _, file := range files {
 		text, _ := os.ReadFile(file) // most do not exist
-		readSettings(string(text), sections)
+		for _, s := range pipformat.ParseConfig(string(text)) {
+			if section := sections[s.Section]; section != nil {
+				section[s.Option()] = s.Value
+			}
+		}
 	}
 	all := map[string]string{}
 	for _, name := range []string{"index-url", "extra-index-url", "find-links", "no-index", "trusted-host", "cert", "proxy", "constraint"} {
 		variable := os.Getenv("PIP_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")))
-		all[name] = strings.Join(strings.Fields(cmp.Or(variable, sections["[install]"][name], sections["[global]"][name])), " ")
+		all[name] = strings.Join(strings.Fields(cmp.Or(variable, sections["install"][name], sections["global"][name])), " ")
 	}
 	return all
 }
@@ -103,26 +109,6 @@ func isTrue(value string) bool {
 }
 
 func configHome() string { return cmp.Or(os.Getenv("XDG_CONFIG_HOME"), os.Getenv("HOME")+"/.config") }
-
-// readSettings adds the values of an INI file to the sections that exist.
-func readSettings(text string, sections map[string]map[string]string) {
-	var section map[string]string
-	name, depth := "", 0
-	for line := range strings.Lines(text) {
-		indent := len(line) - len(strings.TrimLeft(line, " \t"))
-		line = strings.TrimSpace(line)
-		switch end := strings.IndexAny(line, "=:"); {
-		case line == "", line[0] == '#', line[0] == ';':
-		case name != "" && indent > depth:
-			section[name] += " " + line
-		case line[0] == '[':
-			section, name = sections[line], ""
-		case section != nil && end > 0:
-			name, depth = strings.ReplaceAll(strings.ToLower(strings.TrimSpace(line[:end])), "_", "-"), indent
-			section[name] = line[end+1:]
-		}
-	}
-}
 
 // hasOwnIndex reports whether the host, the job or the project in a directory has chosen an index for uv itself.
 func hasOwnIndex(dir string) bool {

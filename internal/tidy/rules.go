@@ -160,6 +160,7 @@ var layers = map[string]int{
 	"internal/jobenv/hostenv":     0,
 	"internal/jobenv/lastline":    0,
 	"internal/jobenv/packagelist": 0,
+	"internal/jobenv/pipformat":   0,
 	"internal/jobenv/script":      0,
 
 	"internal/net/backlog":    1,

@@ -14,6 +14,7 @@ import (
 
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/venv"
+	"rcd/internal/jobenv/pipformat"
 )
 
 // This file decides when rc must not install the local packages. A reason names a setting, but never
@@ -30,10 +31,6 @@ var (
 
 	variableAssignment = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`\b((?:PIP|UV)_\w+)=("[^"]*"|'[^']*'|[^\s;]*)`)
-	})
-	// iniSetting matches a key of pip.conf, and its value with any indented lines that continue it.
-	iniSetting = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?m)^[ \t]*([\w-]+)[ \t]*[=:](.*(?:\n[ \t]+(?:\w+://.*|[^=\n]*$))*)`)
 	})
 )
 
@@ -208,9 +205,9 @@ func userSource(environment string) string {
 		pipFiles = nil
 	}
 	for _, file := range pipFiles {
-		for _, m := range iniSetting().FindAllStringSubmatch(withoutComments(localText(filepath.Split(file))), -1) {
-			if choosesLocally(m[1], m[2]) {
-				return file + " sets " + m[1]
+		for _, s := range pipformat.ParseConfig(localText(filepath.Split(file))) {
+			if choosesLocally(s.Key, withoutComments(s.Value)) {
+				return file + " sets " + s.Key
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package venv
 
 import (
-	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -15,10 +14,10 @@ import (
 
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/jobenv/pipformat"
 )
 
-// maxRead limits how many bytes are read from any file. Metadata headers that include a license
-// text reach about 100 KB.
+// maxRead limits how many bytes readSmall reads from a file.
 const maxRead = 4 << 20
 
 // Origin says where a package was installed from.
@@ -136,26 +135,16 @@ func (p *Package) readHeaders(path string, buffer []byte) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // it was only read
-	var name, version string
-	lines := bufio.NewScanner(io.LimitReader(f, maxRead))
-	lines.Buffer(buffer, maxRead)
-	for lines.Scan() && len(lines.Bytes()) > 0 {
-		key, value, _ := strings.Cut(lines.Text(), ":")
-		switch {
-		case strings.EqualFold(key, "Name"):
-			name = strings.TrimSpace(value)
-		case strings.EqualFold(key, "Version"):
-			version = strings.TrimPrefix(strings.TrimSpace(value), "v")
-		case strings.EqualFold(key, "Requires-Dist"):
-			if r, ok := ParseRequirement(value); ok {
-				p.Requires = append(p.Requires, r)
-			}
+	m, err := pipformat.ReadMetadata(f, buffer)
+	for _, text := range m.Requires {
+		if r, ok := ParseRequirement(text); ok {
+			p.Requires = append(p.Requires, r)
 		}
 	}
-	if lines.Err() != nil {
+	if err != nil {
 		return fmt.Errorf("cannot read %s", filepath.Base(path))
 	}
-	if version == "" || !p.setName(name, version) {
+	if m.Version == "" || !p.setName(m.Name, m.Version) {
 		return fmt.Errorf("%s has no valid name and version", filepath.Base(path))
 	}
 	return nil
