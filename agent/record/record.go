@@ -31,7 +31,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Write replaces the record at path. It is on disk when Write returns nil. Each type has
 // a kind of its own, which must not change.
 func Write(path string, kind uint16, v any) error {
-	data, err := encode(kind, v)
+	data, err := Encode(version, kind, v)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func Write(path string, kind uint16, v any) error {
 // WriteDespiteFullDisk is Write for a small record. If the disk has no room for a new file, it overwrites the old
 // one, which has its block. A power cut during that can leave a record that Read reports as corrupt.
 func WriteDespiteFullDisk(path string, kind uint16, v any) error {
-	data, err := encode(kind, v)
+	data, err := Encode(version, kind, v)
 	if err != nil {
 		return err
 	}
@@ -59,13 +59,27 @@ func WriteDespiteFullDisk(path string, kind uint16, v any) error {
 	return errors.Join(err, file.Close())
 }
 
-func encode(kind uint16, v any) ([]byte, error) {
+// Encode returns the bytes of a record, for callers that write the file themselves.
+func Encode(version uint8, kind uint16, v any) ([]byte, error) {
 	body, err := codec.Marshal(v)
 	if err != nil {
 		return nil, err
 	}
 	data := codec.Seal(codec.Header{Version: version, Kind: kind, Flags: codec.FlagMandatory}, body)
 	return binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli)), nil
+}
+
+// Open verifies the checksum of a record, and returns its header and its CBOR. The caller must check
+// the version and the kind.
+func Open(data []byte) (codec.Header, []byte, error) {
+	if len(data) < crcSize {
+		return codec.Header{}, nil, errors.New("too short")
+	}
+	sealed, sum := data[:len(data)-crcSize], binary.BigEndian.Uint32(data[len(data)-crcSize:])
+	if crc32.Checksum(sealed, castagnoli) != sum {
+		return codec.Header{}, nil, errors.New("checksum does not match")
+	}
+	return codec.Open(sealed)
 }
 
 // Read reads the record at path into v. The error wraps os.ErrNotExist, or ErrCorrupt with
@@ -79,14 +93,7 @@ func Read(path string, kind uint16, v any) error {
 	if err != nil {
 		return fmt.Errorf("read record: %w", err)
 	}
-	if len(data) < crcSize {
-		return corrupt("too short")
-	}
-	sealed, sum := data[:len(data)-crcSize], binary.BigEndian.Uint32(data[len(data)-crcSize:])
-	if crc32.Checksum(sealed, castagnoli) != sum {
-		return corrupt("checksum does not match")
-	}
-	header, body, err := codec.Open(sealed)
+	header, body, err := Open(data)
 	if err != nil {
 		return corrupt(err.Error())
 	}

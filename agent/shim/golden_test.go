@@ -149,7 +149,7 @@ func TestMessagesAreFrozen(t *testing.T) {
 
 func TestAnUnknownVersionIsRefusedWithWhatToDo(t *testing.T) {
 	data := codec.Seal(codec.Header{Version: recordVersion + 1, Kind: kindSpec, Flags: codec.FlagMandatory}, []byte{0xa0})
-	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli))
+	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
 	record := &CorruptError{File: "spec.cbor", Err: decodeRecord(kindSpec, data, &order{})}
 	near, far := net.Pipe()
 	go func() {

@@ -1,10 +1,8 @@
 package shim
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"time"
@@ -66,8 +64,6 @@ const (
 // command line at most what the kernel accepts.
 const recordLimit = 8 << 20
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // order is the spec as stored on disk.
 type order struct {
 	Spec Spec   `cbor:"1,keyasint"`
@@ -84,15 +80,7 @@ type processRecord struct {
 	Cgroup    string  `cbor:"5,keyasint"` // path of the job's cgroup; empty if it has none
 }
 
-// encodeRecord returns a header, v as CBOR, and the CRC-32C of both, big endian.
-func encodeRecord(kind uint16, v any) ([]byte, error) {
-	body, err := codec.Marshal(v)
-	if err != nil {
-		return nil, err
-	}
-	data := codec.Seal(codec.Header{Version: recordVersion, Kind: kind, Flags: codec.FlagMandatory}, body)
-	return binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli)), nil
-}
+func encodeRecord(kind uint16, v any) ([]byte, error) { return record.Encode(recordVersion, kind, v) }
 
 func decodeRecord(kind uint16, data []byte, v any) error {
 	body, err := openRecord(kind, data)
@@ -104,14 +92,7 @@ func decodeRecord(kind uint16, data []byte, v any) error {
 
 // openRecord returns the CBOR of a record.
 func openRecord(kind uint16, data []byte) ([]byte, error) {
-	if len(data) < 4 {
-		return nil, fmt.Errorf("%d bytes", len(data))
-	}
-	sealed := data[:len(data)-4]
-	if binary.BigEndian.Uint32(data[len(sealed):]) != crc32.Checksum(sealed, castagnoli) {
-		return nil, errors.New("checksum does not match")
-	}
-	header, body, err := codec.Open(sealed)
+	header, body, err := record.Open(data)
 	if err != nil {
 		return nil, err
 	}

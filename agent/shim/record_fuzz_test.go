@@ -17,7 +17,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var first, second processRecord
 		_ = decodeRecord(kindProcess, body, new(processRecord))
-		if decodeRecord(kindProcess, binary.BigEndian.AppendUint32(slices.Clone(body), crc32.Checksum(body, castagnoli)), &first) != nil {
+		if decodeRecord(kindProcess, binary.BigEndian.AppendUint32(slices.Clone(body), crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))), &first) != nil {
 			return
 		}
 		encoded, err := encodeRecord(kindProcess, first)
