@@ -117,7 +117,7 @@ func (w *builder) attempt() (*built, error) {
 	if err := redirectEditables(env, p.root.Name()); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(makeReadOnly(env, w.Project != ""), makeReadOnly(p.root.Name(), false), syncDisk(dir)); err != nil {
+	if err := cmp.Or(makeReadOnly(env, w.Project != ""), makeReadOnly(p.root.Name(), false), durable.SyncFileSystem(dir)); err != nil {
 		return nil, err
 	}
 	b.At = time.Now()
@@ -215,16 +215,6 @@ func makeReadOnly(dir string, linked bool) error {
 		}
 		return os.Chmod(name, info.Mode()&^0o222)
 	})
-}
-
-// syncDisk needs one call for the tens of thousands of files of an environment.
-func syncDisk(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }()
-	return os.NewSyscallError("sync", unix.Syncfs(int(f.Fd())))
 }
 
 // tail keeps the end of what is written to it: at least twice failureTailBytes, so that the secrets in the

@@ -110,7 +110,7 @@ func (d *Dirs) install(ctx context.Context, p *plan, dir string, o origin) error
 		return err
 	}
 	if p.served { // sync now, because the source may be deleted once the program starts
-		if err := syncDisk(temp); err != nil {
+		if err := durable.SyncFileSystem(temp); err != nil {
 			return err
 		}
 		o.Boot = ""

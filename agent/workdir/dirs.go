@@ -15,8 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"rcd/internal/disk/ages"
 	"rcd/internal/disk/durable"
 	"rcd/internal/disk/room"
@@ -397,7 +395,7 @@ func (d *Dirs) syncForRetries() error {
 		if len(waiting) == 0 {
 			continue
 		}
-		err := syncDisk(root)
+		err := durable.SyncFileSystem(root)
 		d.names.Lock()
 		for dir, o := range waiting {
 			if err == nil && readOrigin(dir) == o {
@@ -412,13 +410,4 @@ func (d *Dirs) syncForRetries() error {
 		d.unsynced.Store(true)
 	}
 	return all
-}
-
-func syncDisk(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }()
-	return unix.Syncfs(int(f.Fd()))
 }

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/disk/durable"
 	"rcd/internal/disk/room"
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/bundle/unpack"
@@ -152,7 +153,7 @@ func (p *plan) fetchMissing(ctx context.Context) error {
 			}
 		}
 	}
-	return syncDisk(p.stage) // sync while staged, so that a preemption meanwhile loses no files
+	return durable.SyncFileSystem(p.stage) // sync while staged, so that a preemption meanwhile loses no files
 }
 
 func (p *plan) fetchRemote(ctx context.Context, r *remote) error {
@@ -224,7 +225,7 @@ func (w *stageWriter) extend(data []byte) (err error) {
 	f.next += n
 	w.plan.progress.Bytes += n
 	if (f.next-f.start)%flushEvery < n {
-		_ = unix.SyncFileRange(int(w.open.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE) // syncDisk follows
+		_ = unix.SyncFileRange(int(w.open.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE) // SyncFileSystem follows
 	}
 	if f.next == f.end {
 		w.files = w.files[1:]

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"rcd/internal/disk/durable"
 	"rcd/internal/disk/room"
 	"rcd/internal/files/bundle"
 	"rcd/internal/text/slashpath"
@@ -232,7 +233,7 @@ func overwriteOrigin(dir string, o origin) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(overwrite(originFile(dir), data), syncDisk(originFile(dir)))
+	return cmp.Or(overwrite(originFile(dir), data), durable.SyncFileSystem(originFile(dir)))
 }
 
 // removeInputs deletes everything except results, and stops if the directory comes into use. It
