@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/text/textfile"
 )
 
@@ -71,8 +72,8 @@ func (r *submission) scriptPath() string {
 		}
 		return filepath.Join(r.SubmitDir, name)
 	}
-	if below, err := filepath.Rel(absolute(r.sync), absolute(r.file)); r.sync != "" && err == nil && filepath.IsLocal(below) {
-		return filepath.ToSlash(below)
+	if below, inside := localpath.Below(absolute(r.sync), absolute(r.file)); r.sync != "" && inside {
+		return below
 	}
 	return filepath.ToSlash(absolute(r.file))
 }

@@ -18,6 +18,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/slurm/layout"
 	"rcd/internal/auth/jobtoken"
 	"rcd/internal/clock"
@@ -331,7 +332,7 @@ func (r *stepRun) inScript() bool { return r.Getenv(masterAddrEnv) != "" }
 // dirOn returns the path that a directory has on a host. The files of --sync have another one on each.
 func (r *stepRun) dirOn(rank int, dir string) string {
 	here, there := r.ranks[r.own].Directory, r.ranks[rank].Directory
-	if below, err := filepath.Rel(here, dir); here != "" && there != "" && err == nil && filepath.IsLocal(below) {
+	if below, inside := localpath.Below(here, dir); here != "" && there != "" && inside {
 		return filepath.Join(there, below)
 	}
 	return dir
