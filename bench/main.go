@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"rcd/internal/clock"
 	"rcd/internal/testing/sandbox"
@@ -41,7 +44,18 @@ func pause(t *testing.T, d time.Duration) {
 	exitIfInterrupted(t)
 }
 
+// hideInheritedFiles keeps the caller's open files from the measured programs, as systemd does.
+// Otherwise, a descriptor of 128 or more would enlarge each shim's descriptor table in advance, and
+// so hide the time that the kernel needs for that when a job locks a simulated GPU.
+func hideInheritedFiles() {
+	const firstAfterStderr = 3
+	if err := unix.CloseRange(firstAfterStderr, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
+		fmt.Fprintln(os.Stderr, "bench: warning: the measured programs inherit this process's open files:", err)
+	}
+}
+
 func main() {
+	hideInheritedFiles()
 	sandbox.Init()
 	if len(os.Args) > 1 && commands[os.Args[1]] != nil {
 		os.Exit(commands[os.Args[1]](os.Args[2:]))

@@ -51,6 +51,7 @@ func TestMain(m *testing.M) {
 	if *servicePort != 0 {
 		log.Fatal(serveProgram())
 	}
+	hideInheritedFiles()
 	os.Exit(tiers.Run(m))
 }
 
