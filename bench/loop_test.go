@@ -64,6 +64,22 @@ func (l *loop) run(at, script string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// followersFirst returns the controllers' addresses with the leader last, because most clients begin
+// with a follower.
+func followersFirst(c *e2e.Cluster) []string {
+	addresses := []string{c.Leader().Addr}
+	for _, n := range c.Nodes {
+		if !slices.Contains(addresses, n.Addr) {
+			addresses = slices.Insert(addresses, 0, n.Addr)
+		}
+	}
+	return addresses
+}
+
+// sshWithAES logs in at the sshd in $AT. With hardware support, AES needs less CPU time than the
+// default cipher.
+const sshWithAES = "$SSH -c aes128-gcm@openssh.com -p ${AT#*:}"
+
 // startSSH returns the address of an sshd, and sets $SSH to the command that logs in there.
 func (l *loop) startSSH(c *e2e.Cluster) string {
 	address, home := addr.Free(l.t, 1)[0], localTree(l.t, "ssh-keygen -q -t ed25519 -N '' -f key; mkdir -p /run/sshd || true")
@@ -104,12 +120,7 @@ func TestTheLoop(t *testing.T) {
 	}
 	c := e2e.Start(t, bin, e2e.Options{Controllers: 3, Devices: 1, OneFileSystem: true, Sessions: true})
 	l := &loop{t: t, project: localTree(t, loopProject), env: append(c.Env(e2e.AdminToken), "RC="+bin.RC, "RC_CA_PIN="+c.Pin())}
-	controllers := []string{c.Leader().Addr}
-	for _, n := range c.Nodes {
-		if !slices.Contains(controllers, n.Addr) { // most clients begin with a follower
-			controllers = slices.Insert(controllers, 0, n.Addr)
-		}
-	}
+	controllers := followersFirst(c)
 	python := l.run(controllers[0], `$RC run sh -ec 'mkdir out; python plot.py; echo $(grep -o "/[^\"]*/project" .venv/lib/*/*/_rc_files.py | xargs dirname)/env/bin/python'`)
 	sshd := l.startSSH(c)
 	ways := []struct {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -162,7 +163,7 @@ type sweepCluster struct {
 	*e2e.Cluster
 	t           *testing.T
 	program     string
-	controllers []string // the leader is last, because most clients begin with a follower
+	controllers []string
 }
 
 func startSweepCluster(t *testing.T, bin e2e.Binaries) *sweepCluster {
@@ -171,12 +172,7 @@ func startSweepCluster(t *testing.T, bin e2e.Binaries) *sweepCluster {
 	c.Timeout = 10 * time.Minute
 	c.AddHost("other", 2*devices)
 	c.WaitHosts()
-	c.controllers = []string{c.Leader().Addr}
-	for _, n := range c.Nodes {
-		if !slices.Contains(c.controllers, n.Addr) {
-			c.controllers = slices.Insert(c.controllers, 0, n.Addr)
-		}
-	}
+	c.controllers = followersFirst(c.Cluster)
 	return c
 }
 
@@ -285,17 +281,26 @@ func (s *sweep) output(args ...string) string {
 }
 
 // rc runs rc over TLS in dir, which is also its home, so that it has no cache. It returns the peak
-// resident memory in KiB. That comes from GNU time, because a direct child inherits the test's peak.
-func (s *sweep) rc(controllers, dir string, args ...string) (memory int64, _ error) {
-	cmd := exec.CommandContext(s.t.Context(), "time", slices.Concat([]string{"-f", "\n%M", s.program}, args)...)
+// resident memory in KiB.
+func (s *sweep) rc(controllers, dir string, args ...string) (memory int64, err error) {
+	env := append(s.Env(s.token), "HOME="+dir, "RC_CONTROLLER="+controllers, "RC_CA_PIN="+s.Pin())
+	_, memory, err = runWithPeakMemory(s.t.Context(), dir, env, s.program, args...)
+	return memory, err
+}
+
+// runWithPeakMemory returns a program's stdout and its peak resident memory in KiB. The peak comes
+// from GNU time, because a direct child inherits the test's peak.
+func runWithPeakMemory(ctx context.Context, dir string, env []string, program string, args ...string) (stdout string, memory int64, _ error) {
+	cmd := exec.CommandContext(ctx, "time", slices.Concat([]string{"-f", "\n%M", program}, args)...)
 	var stderr bytes.Buffer
-	cmd.Dir, cmd.Stderr = dir, &stderr
-	cmd.Env = append(s.Env(s.token), "HOME="+dir, "RC_CONTROLLER="+controllers, "RC_CA_PIN="+s.Pin())
-	if err := cmd.Run(); err != nil {
-		return 0, fmt.Errorf("rc %q: %w\n%s", args, err, &stderr)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, env, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", 0, fmt.Errorf("%s %q: %w\n%s", filepath.Base(program), args, err, &stderr)
 	}
 	words := strings.Fields(stderr.String())
-	return strconv.ParseInt(words[len(words)-1], 10, 64)
+	memory, err = strconv.ParseInt(words[len(words)-1], 10, 64)
+	return string(out), memory, err
 }
 
 // timeFiles logs the time of rc files from 60 ms away, and returns its round trips.
@@ -365,8 +370,7 @@ func startRsyncOfSweep(s *sweep) func(distant bool) time.Duration {
 	}
 	l := &loop{t: s.t, env: []string{"PATH=" + os.Getenv("PATH"), "REMOTE=" + remote}}
 	sshd := l.startSSH(s.Cluster)
-	// With hardware support, AES needs less CPU time than the default cipher.
-	script := `export RSYNC_RSH="$SSH -c aes128-gcm@openssh.com -p ${AT#*:}"; mkdir ` + s.id + `
+	script := `export RSYNC_RSH="` + sshWithAES + `"; mkdir ` + s.id + `
 		for host in ` + strings.Join(s.hosts(), " ") + `; do rsync -a "${AT%:*}:$REMOTE/$host/" ` + s.id + ` & started="$started $!"; done
 		for pid in $started; do wait $pid; done`
 	return func(distant bool) time.Duration {
