@@ -38,8 +38,9 @@ func (e *InUseError) Error() string { return InUse + " by job " + e.By }
 
 const (
 	// firstFD is above the descriptors that scripts choose for themselves: `exec 3>file` would close
-	// the lock. lowFD is for processes that may have few descriptors.
-	firstFD = 200
+	// the lock. It is below 64, the initial size of a descriptor table, because Linux needs about
+	// 10 ms to enlarge the table. lowFD is for processes that may have few descriptors.
+	firstFD = 32
 	lowFD   = 10
 )
 

@@ -159,3 +159,12 @@ func TestOnlyPartsOfOneDivisionShareAGPU(t *testing.T) {
 	last.Release()
 	wantNoFiles(t, whole)
 }
+
+func TestLocksAreAboveTheDescriptorsOfScriptsAndFitTheInitialTable(t *testing.T) {
+	const lastOfScripts, initialTable = 9, 64
+	for _, fd := range take(t, devices(t, "gpu0", "gpu1", "gpu2", "gpu3", "gpu4", "gpu5", "gpu6", "gpu7"), 1, "j-1").fds {
+		if fd <= lastOfScripts || fd >= initialTable {
+			t.Errorf("a lock has the descriptor %d", fd)
+		}
+	}
+}
