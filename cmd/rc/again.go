@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
@@ -162,7 +163,7 @@ func (v *againCmd) changes(a *app, env map[string]string) (*job.Again, error) {
 		each.SpellColumns(slices.Concat(a.command, slices.Sorted(maps.Values(spec.PlainEnv()))))
 		each.CheckCommand(v.withEntrypoint(a.command))
 		for _, text := range each.Warnings {
-			_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
+			_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", a.layOut(a.stderr, suggest.Text(text)))
 		}
 		again.Members.Each = each.Axes
 	}

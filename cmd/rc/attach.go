@@ -15,7 +15,8 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -120,11 +121,13 @@ func (v *attachCmd) join(r *runner) error {
 	}
 	end, err := r.terminal(control)
 	if refusal, ok := errors.AsType[*client.APIError](err); ok && control == controlIfFree && refusal.Code == wire.CodeInputInUse {
-		a.logf("another client controls the terminal; this one is read-only. "+textfmt.Step+"Take over: rc attach --take-over %s", job.ID)
+		a.say(suggest.Text("another client controls the terminal; this one is read-only").
+			With(suggest.RC("Take over", "attach", "--take-over", job.ID)))
 		end, err = r.terminal(controlNone)
 	}
 	if errors.Is(err, term.ErrDetached) {
-		a.logf("detached from job %s; it continues. "+textfmt.Step+"Reattach: rc attach %s"+textfmt.Step+"Stop: rc kill %s", job.ID, job.ID, job.ID)
+		a.say(suggest.Text("detached from job "+job.ID+"; it continues").
+			With(suggest.RC("Reattach", "attach", job.ID), suggest.RC("Stop", "kill", job.ID)))
 		return failure.Exit(failure.ExitInterrupted)
 	}
 	if err := r.OutputEnded(end, err); err != nil {
@@ -224,7 +227,8 @@ const detachTimeout = "10m"
 func (r *runner) attach() error {
 	end, err := r.terminal(controlAlways)
 	if errors.Is(err, term.ErrDetached) {
-		r.app.logf("detached from job %s; it continues on %s. "+textfmt.Step+"Reattach: rc attach %s"+textfmt.Step+"Stop: rc kill %s", r.Job.ID, describe.ShortDevices(r.Job), r.Job.ID, r.Job.ID)
+		r.app.say(suggest.Textf("detached from job %s; it continues on %s", r.Job.ID, describe.ShortDevices(r.Job)).
+			With(suggest.RC("Reattach", "attach", r.Job.ID), suggest.RC("Stop", "kill", r.Job.ID)))
 		if patience, err := model.DetachTimeout(r.detachAfter); err == nil && patience > 0 {
 			r.app.logf("it will be killed if no client reattaches within %s", model.FormatDuration(patience))
 		}
@@ -303,7 +307,8 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 		return a.stoppedWatching()
 	case v.Stale && errors.Is(err, client.ErrUnreachable):
 		return &failure.State{Exit: failure.ExitUnreachable, Code: wire.CodeNoLeader,
-			Text: fmt.Sprintf("no reachable controller has the complete logs of job %s; try again when there is a leader", view.Job.ID)}
+			Text:  fmt.Sprintf("no reachable controller has the complete logs of job %s; try again when there is a leader", view.Job.ID),
+			Steps: []suggest.Step{steps.ShowPeers}}
 	}
 	return err
 }

@@ -15,8 +15,11 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/internal/auth/login"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/yamlconf"
 )
+
+var listContexts = suggest.RC("List the contexts", "context", "list")
 
 type contextCmd struct {
 	List contextListCmd `cmd:"" help:"List the contexts (saved cluster connections)."`
@@ -113,7 +116,7 @@ func (v *contextUseCmd) Run(a *app) error {
 		return err
 	}
 	if _, known := file.Contexts[v.Context]; !known {
-		return failure.NotFound(file.NoContext(path, v.Context, "").Error())
+		return failure.NotFound(file.NoContext(path, v.Context, "").Error(), listContexts)
 	}
 	data, err := login.ReadText(path)
 	if errors.Is(err, fs.ErrNotExist) { // there are only logins
@@ -168,7 +171,8 @@ func (v *whoamiCmd) Run(a *app, c *client.Client) error {
 func (v *whoamiCmd) printToken(a *app) error {
 	token := a.conf.Token
 	if token == "" {
-		return failure.NotFound("rc uses no token on this machine; create one with: rc token create --role client --name NAME --secret")
+		return failure.NotFound("rc uses no token on this machine",
+			suggest.Template("Create one", "token", "create", "--role", "client", "--name", "NAME", "--secret"), listContexts)
 	}
 	return v.show(a.stdout, map[string]string{"token": token}, token, func() error {
 		_, err := fmt.Fprintln(a.stdout, token)

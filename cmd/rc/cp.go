@@ -20,7 +20,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/filecopy"
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -62,12 +62,13 @@ func (v *cpCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	base := client.CopyOptions{Silence: v.Timeout, Note: func(line string) {
-		a.logf("%s", line)
+	note := func(m suggest.Message) {
+		a.say(m)
 		if a.outcome != nil { // the final object has only the last message
-			a.outcome.warn(human.Clean(line))
+			a.outcome.warn(m)
 		}
-	}}
+	}
+	base := client.CopyOptions{Silence: v.Timeout, Note: func(line string) { note(suggest.Text(line)) }}
 	base.Progress, base.FollowLinks = show.update, v.Dereference
 	base.NoClobber = v.NoClobber
 	if prints {
@@ -93,7 +94,7 @@ func (v *cpCmd) Run(a *app) error {
 	for i := range copies {
 		copies[i].Submitter = submitter
 	}
-	copier := cp.Copier{Cluster: a.cluster(c), Downloads: &cp.Downloads{}}
+	copier := cp.Copier{Cluster: a.cluster(c), Downloads: &cp.Downloads{}, Advise: note}
 	run := copier.Copy
 	if v.Saved {
 		run = copier.CopySaved
@@ -152,8 +153,8 @@ func (v *cpCmd) Run(a *app) error {
 		a.logf("copied to %s: %s", human.Clean(shown), describe.CopiedText(result, took))
 	}
 	warning, err := cp.CheckCopy(result, v.Paths, v.OutsideLinks)
-	if warning != "" {
-		a.logf("warning: %s", warning)
+	if !warning.IsZero() {
+		a.say(warning.Within("warning: ", ""))
 	}
 	if err != nil || a.outcome != nil {
 		return err
@@ -164,27 +165,27 @@ func (v *cpCmd) Run(a *app) error {
 // copyFailed reports a failed copy, and how to continue it.
 func copyFailed(a *app, err error) error {
 	var begun *client.CopyError
-	next := ""
+	var next suggest.Message
 	if errors.As(err, &begun) {
-		next = "To continue the copy, run the same command again"
+		next = suggest.Text("To continue the copy, run the same command again")
 		if begun.Running {
-			next = fmt.Sprintf("Job %s may still be running. "+textfmt.Step+"Stop: rc kill %[1]s", begun.JobID)
+			next = suggest.Text("Job " + begun.JobID + " may still be running").With(suggest.RC("Stop", "kill", begun.JobID))
 		}
 	}
 	switch {
 	case a.interrupted() && begun == nil:
-		return a.endInterrupted("interrupted; nothing was copied", "")
+		return a.endInterrupted("interrupted; nothing was copied")
 	case a.interrupted():
-		return a.endInterrupted("interrupted", next)
+		return a.endInterruptedWith("interrupted", next)
 	case errors.Is(err, filecopy.ErrSilent):
-		a.report(failure.Result{Code: failure.CodeDeadline, Message: err.Error(), Hint: next})
+		a.report(failure.Result{Code: failure.CodeDeadline, Message: suggest.Of(err), Hint: next})
 		return failure.Exit(failure.ExitDeadline)
 	case errors.Is(err, filecopy.ErrNotFile):
 		return &failure.Usage{Text: "a source is a directory, and only files can be printed; name its files, or a directory as the destination", Verb: "cp"}
 	case errors.Is(err, filecopy.ErrNotFound):
-		return failure.NotFound(err.Error())
+		return failure.Refusal(failure.ExitNotFound, wire.CodeNotFound, suggest.Of(err))
 	case begun != nil && filecopy.IsDisconnect(err):
-		a.logf("%s", next)
+		a.say(next)
 	}
 	return err
 }

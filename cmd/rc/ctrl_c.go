@@ -11,7 +11,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -26,9 +26,9 @@ const slowStop = 3 * time.Second
 // choice is what Ctrl-C does with a job or an array.
 type choice struct {
 	kind, id string
-	stops    string      // for the question, such as "the job"; "": the first press interrupts
-	slow     string      // is printed after slowStop
-	queued   func() bool // if true, there is no choice; may be nil
+	stops    string          // for the question, such as "the job"; "": the first press interrupts
+	slow     suggest.Message // is printed after slowStop
+	queued   func() bool     // if true, there is no choice; may be nil
 }
 
 // getsCtrlC reports whether SIGINT comes from a key. In an interactive job, it comes once, from the host.
@@ -45,12 +45,13 @@ func (r *runner) promptJobChoice(env map[string]string) (end func()) {
 		if r.app.env("RC_JOB_ID") == "" || r.Job.Hold == "" {
 			return func() {}
 		}
-		c.slow = fmt.Sprintf("job %s has up to %s to exit", c.id, grace) // the job around rc is interrupted
+		c.slow = suggest.Textf("job %s has up to %s to exit", c.id, grace) // the job around rc is interrupted
 	case !r.Exec && r.Session == 0:
 		c.stops = "the job"
-		c.slow = fmt.Sprintf("job %s has up to %s to exit; Ctrl-C stops waiting. "+textfmt.Step+"End it now: rc kill %[1]s", c.id, grace)
+		c.slow = suggest.Textf("job %s has up to %s to exit; Ctrl-C stops waiting", c.id, grace).
+			With(suggest.RC("End it now", "kill", c.id))
 	default: // the job ends with rc, so there is nothing to ask
-		c.slow = fmt.Sprintf("job %s has up to %s to exit; Ctrl-C ends it now", c.id, grace)
+		c.slow = suggest.Textf("job %s has up to %s to exit; Ctrl-C ends it now", c.id, grace)
 	}
 	return r.handleCtrlC(c)
 }
@@ -63,7 +64,7 @@ func (r *runner) promptArrayChoice(latest *atomic.Pointer[wire.Array]) (end func
 	id := latest.Load().ID
 	return r.handleCtrlC(choice{
 		kind: "array", id: id, stops: "all its jobs",
-		slow:   "its jobs have time to exit; Ctrl-C stops waiting. " + textfmt.Step + "End them now: rc kill " + id,
+		slow:   suggest.Text("its jobs have time to exit; Ctrl-C stops waiting").With(suggest.RC("End them now", "kill", id)),
 		queued: func() bool { return latest.Load().State == wire.ArrayQueued },
 	})
 }
@@ -82,7 +83,8 @@ func (r *runner) handleCtrlC(c choice) (end func()) {
 		}
 		asked = true
 		notifyLeave(a.signals)
-		a.prompt(fmt.Sprintf("%s %s is still running."+textfmt.Step+"Press Ctrl-C again to stop %s, or %s to leave it running", c.kind, c.id, c.stops, leaveKey))
+		a.prompt(suggest.Textf("%s %s is still running", c.kind, c.id).
+			With(suggest.Advice(fmt.Sprintf("Press Ctrl-C again to stop %s, or %s to leave it running", c.stops, leaveKey))))
 		return true
 	}
 	a.choice.Store(&choose)
@@ -99,7 +101,7 @@ func (r *runner) interruptJob(c choice) bool {
 	err := r.Kill(ctx, c.id, client.KillOptions{Submitter: r.Submitter, Interrupt: true})
 	if err != nil && !errors.Is(err, client.ErrNotCancellable) {
 		a.stopped.Store(false)
-		a.logf("could not stop %s %s: %s. "+textfmt.Step+"Stop: rc kill %[2]s", c.kind, c.id, failure.Text(err))
+		a.say(failure.Message(err).Within("could not stop "+c.kind+" "+c.id+": ", "").With(suggest.RC("Stop", "kill", c.id)))
 		return false
 	}
 	r.Stopping.Store(true)
@@ -112,7 +114,7 @@ func (r *runner) interruptJob(c choice) bool {
 }
 
 // prompt prints a message for the person at the keyboard, also with -o json and if stderr is redirected.
-func (a *app) prompt(text string) {
+func (a *app) prompt(m suggest.Message) {
 	term.EndRow(term.Console())
-	_, _ = fmt.Fprintf(term.Console(), "rc: %s\n", textfmt.StepsBelow(a.withScope(text)))
+	_, _ = fmt.Fprintf(term.Console(), "rc: %s\n", a.scope().message(m).Lines())
 }

@@ -8,7 +8,7 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // eventsCmd prints each event when it arrives, one per line.
@@ -25,7 +25,7 @@ func (v *eventsCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	if last != "" {
-		return a.endInterrupted(fmt.Sprintf("interrupted after event %s", human.Clean(last)), textfmt.Step+"Continue: rc events --after "+human.Clean(last))
+		return a.endInterrupted("interrupted after event "+human.Clean(last), suggest.RC("Continue", "events", "--after", last))
 	}
 	return a.stoppedWatching()
 }

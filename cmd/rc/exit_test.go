@@ -119,15 +119,14 @@ func TestErrorsAsJSON(t *testing.T) {
 		request    string
 	}{
 		{err: fmt.Errorf("copy: %w", client.ErrNotFound), code: wire.CodeNotFound},
-		{err: node(client.APIError{Status: 404, Code: wire.CodeNotFound}), code: wire.CodeNotFound, hint: failure.Hints[failure.ExitNotFound]},
-		// For a controller, which rc jobs and rc devices do not list.
+		{err: node(client.APIError{Status: 404, Code: wire.CodeNotFound}), code: wire.CodeNotFound},
 		{err: &client.APIError{Status: 404, Code: wire.CodeNotFound}, code: wire.CodeNotFound},
 		// The queue is full.
-		{err: node(client.APIError{Status: 429, Code: "queue_full", RetryAfter: time.Second, RequestID: "r"}), code: "queue_full", hint: "try again later", retry: 1, request: "r"},
+		{err: node(client.APIError{Status: 429, Code: "queue_full", RetryAfter: time.Second, RequestID: "r"}), code: "queue_full", retry: 1, request: "r"},
 		{err: &client.OutageError{RequestID: "r", Unknown: true}, code: wire.CodeOutcomeUnknown, hint: "The request may have taken effect. Check before you retry, or retry with the same request ID r.", request: "r"},
 	} {
 		f := failure.Of(c.err)
-		if f.Code != c.code || f.Hint != c.hint || f.RetryAfter != c.retry || f.RequestID != c.request || strings.Contains(f.Message, "\n") {
+		if f.Code != c.code || f.Hint.String() != c.hint || f.RetryAfter != c.retry || f.RequestID != c.request || strings.Contains(f.Message.String(), "\n") {
 			t.Errorf("%v: %+v", c.err, f)
 		}
 	}

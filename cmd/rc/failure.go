@@ -15,7 +15,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // fail prints err, unless it is nil or was printed before, and the final object. It returns the exit code.
@@ -30,10 +30,10 @@ func (a *app) fail(err error) int {
 func (a *app) failed(err error) int {
 	if aborted, ok := errors.AsType[*job.Aborted](err); ok {
 		for _, message := range aborted.Messages {
-			a.logf("%s", message)
+			a.say(message)
 		}
 		if j := aborted.Job; a.fetches && a.outcome == nil && j != nil && !client.Terminal(j) {
-			a.logf("nothing was fetched. "+textfmt.Step+"When it finishes: rc wait --fetch %s", j.ID)
+			a.say(suggest.Text("nothing was fetched").With(suggest.RC("When it finishes", "wait", "--fetch", j.ID)))
 		}
 	}
 	var code failure.Exit
@@ -53,34 +53,32 @@ func (a *app) failed(err error) int {
 	if term.BrokenPipe(err) {
 		return failure.ExitFailed // the reader, such as head, has closed the pipe
 	}
-	var outage *client.OutageError
-	if errors.As(err, &outage) { // one line for each controller
-		f, lines := failure.Of(err), strings.Split(outage.Error(), "\n")
-		if step := a.staleStep(); step != "" && outage.StaleHelps() {
-			f.Hint, lines = f.Hint+" "+step, append(lines, step)
-			f = f.Suggesting(step)
+	if outage, ok := errors.AsType[*client.OutageError](err); ok { // one line for each controller
+		f, lines := failure.Of(err), suggest.Texts(strings.Split(outage.Error(), "\n"))
+		if stale, ok := a.staleStep(); ok && outage.StaleHelps() {
+			f.Hint, lines = f.Hint.With(stale), append(lines, suggest.Steps(stale))
 		}
 		a.report(f, lines...)
 	} else {
-		a.report(failure.Of(err), failure.Text(err))
+		a.report(failure.Of(err), failure.Message(err))
 	}
 	return failure.CodeOf(err)
 }
 
 // report prints an error: f as JSON, or lines as text. Without lines, the text is
 // the message and the hint of f.
-func (a *app) report(f failure.Result, lines ...string) {
+func (a *app) report(f failure.Result, lines ...suggest.Message) {
 	if a.outcome != nil {
 		a.outcome.set(f)
 		return
 	}
 	if !a.forPrograms {
 		if len(lines) == 0 {
-			lines = []string{strings.TrimSuffix(f.Message+". "+f.Hint, ". ")}
+			lines = []suggest.Message{suggest.Join(". ", f.Message, f.Hint)}
 		}
-		a.logf("%s", lines[0])
+		a.say(lines[0])
 		for _, line := range lines[1:] {
-			fmt.Fprintln(a.stderr, term.LayOut(a.stderr, line))
+			fmt.Fprintln(a.stderr, a.layOut(a.stderr, line))
 		}
 		return
 	}
@@ -91,26 +89,15 @@ func (a *app) report(f failure.Result, lines ...string) {
 	fmt.Fprintf(a.stderr, "%s\n", human.EscapeJSON(line))
 }
 
-// encodable prepares f for JSON: it fills in Steps, and removes the step markers from the texts.
+// encodable prepares f for JSON: it fills in Steps, and adds the scope to all commands.
 func (a *app) encodable(f failure.Result) failure.Result {
-	for _, step := range f.NextSteps(a.verb) {
-		step.Command = a.withScope(step.Command)
-		f.Steps = append(f.Steps, step.InContext(a.givenContext()))
+	scope := a.scope()
+	f.Steps = failure.ForPrograms(scope.steps(f.NextSteps()))
+	f.Message, f.Hint, f.Warnings = scope.message(f.Message), scope.message(f.Hint), slices.Clone(f.Warnings)
+	for i, warning := range f.Warnings {
+		f.Warnings[i] = scope.message(warning)
 	}
-	return f.Inline()
-}
-
-// givenContext returns the value of --context, or "" if it is absent or could not be loaded.
-func (a *app) givenContext() string {
-	if a.line == nil || a.conf.Err != nil {
-		return ""
-	}
-	for _, step := range a.line.Path {
-		if step.Flag != nil && step.Flag.Name == "context" {
-			return a.line.Value(step).String()
-		}
-	}
-	return ""
+	return f
 }
 
 // verbIn returns the command of a command line.

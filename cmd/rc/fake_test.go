@@ -16,6 +16,8 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/relay"
 	"rcd/wire"
 )
@@ -155,7 +157,7 @@ func newController(host string) *controller {
 			w.Header().Set(wire.HeaderAge, "12000")
 		}
 		if r.Header.Get("Authorization") != "Bearer secret" {
-			refuse(w, 401, wire.CodeUnauthorized, "no such token; set RC_TOKEN to one that the controllers know")
+			refuse(w, 401, wire.CodeUnauthorized, "no such token; set RC_TOKEN to one that the controllers know", steps.ShowLogin)
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -170,8 +172,8 @@ func newController(host string) *controller {
 	return c
 }
 
-func refuse(w http.ResponseWriter, status int, code, message string) {
-	reply(w, status, wire.Error{Code: code, Message: message})
+func refuse(w http.ResponseWriter, status int, code, text string, next ...suggest.Step) {
+	reply(w, status, wire.Error{Code: code, Message: suggest.Text(text).With(next...).String(), Steps: next})
 }
 
 func reply(w http.ResponseWriter, status int, v any) {

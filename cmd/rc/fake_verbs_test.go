@@ -15,6 +15,7 @@ import (
 
 	"rcd/agent/tunnel"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/steps"
 	"rcd/jepsen/staterows"
 	"rcd/model"
 	"rcd/relay"
@@ -287,7 +288,7 @@ func setSettings(w http.ResponseWriter, r *http.Request) {
 	_ = json.Unmarshal([]byte(fixtures["/v1/settings"]), &all)
 	for name, value := range set {
 		if _, ok := all.Settings[name]; !ok {
-			refuse(w, 400, "unknown_setting", "There is no setting; list the settings to see their names.")
+			refuse(w, 400, "unknown_setting", "no such setting", steps.ListSettings)
 			return
 		}
 		switch value := value.(type) {

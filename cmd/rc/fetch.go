@@ -13,13 +13,13 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/array"
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -64,7 +64,8 @@ func (v *fetchCmd) Run(a *app) error {
 	}
 	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Force: v.Force, Submitter: v.As, Repeats: v.Watch}))
 	if err != nil && failure.CodeOf(err) == failure.ExitNotFound && !describe.JobID.MatchString(v.Job) && !describe.IsArrayID(v.Job) {
-		return failure.NotFound(fmt.Sprintf("no such job %.100q; for a path, name the job first: rc fetch last %s", v.Job, human.WholeCommand([]string{v.Job})))
+		return failure.NotFound(fmt.Sprintf("no such job %.100q", v.Job),
+			suggest.RC("For a path, name the job first", "fetch", lastWord, v.Job), steps.ListJobs)
 	} else if failure.HasCode(err, wire.CodeNotFound) && describe.JobID.MatchString(v.Job) && takesAll {
 		return v.fetchUnfetched(a, show, err)
 	} else if err != nil {
@@ -104,7 +105,7 @@ func (v *fetchCmd) fetchUnfetched(a *app, show *meter, unknown error) error {
 
 // failed adds the command that resumes the fetch to err, which may be nil.
 func (v *fetchCmd) failed(a *app, id string, err error) error {
-	words := []string{id}
+	words := []string{"fetch", id}
 	for _, path := range v.Paths {
 		if strings.HasPrefix(path, "-") {
 			path = "./" + path
@@ -123,17 +124,17 @@ func (v *fetchCmd) failed(a *app, id string, err error) error {
 	if v.Watch {
 		words = append(words, "--watch")
 	}
-	next := textfmt.Step + "Continue: rc fetch " + human.WholeCommand(words)
+	next := suggest.RC("Continue", words...)
 	switch {
 	case err == nil:
 	case a.interrupted():
 		return a.endInterrupted("interrupted; the job is not affected", next)
 	case errors.Is(err, filecopy.ErrSilent):
-		a.report(failure.Result{Code: failure.CodeDeadline, Message: err.Error(), Hint: next})
+		a.report(failure.Result{Code: failure.CodeDeadline, Message: suggest.Of(err), Hint: suggest.Steps(next)})
 		return failure.Exit(failure.ExitDeadline)
 	case errors.Is(err, fetch.ErrFull), filecopy.IsDisconnect(err):
 		f := failure.Of(err)
-		f.Hint = next
+		f.Hint = suggest.Steps(next)
 		a.report(f)
 		return failure.Exit(failure.CodeOf(err))
 	}
@@ -143,7 +144,8 @@ func (v *fetchCmd) failed(a *app, id string, err error) error {
 // watch fetches until the job or array has ended, and then once more. It prints each message once.
 func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher, show *meter) error {
 	begun, said := time.Now(), map[string]bool{}
-	isRepeated := func(line string) bool {
+	isRepeated := func(m suggest.Message) bool {
+		line := m.String()
 		defer func() { said[line] = true }()
 		return said[line]
 	}
@@ -165,8 +167,8 @@ func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher, show *meter
 		case err == nil, errors.Is(err, fetch.ErrAbsent), files.IsNotStarted(err):
 		case report == nil && !isPassing(code, v.Saved):
 			return err
-		case !isRepeated(failure.Text(err)):
-			a.warnOfFetch([]string{failure.Text(err) + "; trying again"}, nil)
+		case !isRepeated(failure.Message(err)):
+			a.warnOfFetch([]suggest.Message{failure.Message(err).Within("", "; trying again")}, nil)
 		}
 		if round == 0 {
 			a.logf("fetching until %s has ended; Ctrl-C stops only the fetch", f.ID())
@@ -198,7 +200,7 @@ func awaitEnd(ctx context.Context, c *client.Client, id string, within time.Dura
 	defer cancel()
 	var err error
 	if describe.IsArrayID(id) {
-		_, err = (&array.Follower{Client: c, Now: time.Now, Log: func(string, ...any) {}}).Wait(ctx, id)
+		_, err = (&array.Follower{Client: c, Now: time.Now, Log: func(suggest.Message) {}}).Wait(ctx, id)
 	} else {
 		_, err = c.WaitTerminal(ctx, id, 0)
 	}
@@ -210,7 +212,7 @@ func awaitEnd(ctx context.Context, c *client.Client, id string, within time.Dura
 
 func (a *app) fetchOptions(show *meter, o fetch.Options) fetch.Options {
 	o.Progress = show.update
-	o.Note = func(line string) { a.warnOfFetch(nil, []string{line}) }
+	o.Note = func(line string) { a.noteOfFetch(suggest.Text(line)) }
 	return o
 }
 
@@ -224,19 +226,21 @@ func (a *app) reportFetch(report *fetch.Report) {
 
 // warnOfFetch prints warnings and notes. With JSON output, it records both as warnings in the final
 // object instead.
-func (a *app) warnOfFetch(warnings, notes []string) {
-	for i, line := range slices.Concat(warnings, notes) {
+func (a *app) warnOfFetch(warnings, notes []suggest.Message) {
+	for i, m := range slices.Concat(warnings, notes) {
 		switch {
 		case a.outcome != nil:
-			a.outcome.warn(human.Clean(a.withScope(line)))
-			a.outcome.addSteps(line)
+			a.outcome.warn(m)
 		case i < len(warnings):
-			a.logf("warning: %s", line)
+			a.say(m.Within("warning: ", ""))
 		default:
-			a.logf("%s", line)
+			a.say(m)
 		}
 	}
 }
+
+// noteOfFetch is warnOfFetch for one note.
+func (a *app) noteOfFetch(m suggest.Message) { a.warnOfFetch(nil, []suggest.Message{m}) }
 
 // addFetched records a report for the final JSON object, merged with those of earlier --watch
 // rounds.
@@ -323,12 +327,12 @@ func (a *app) fetchAtEnd(c *client.Client, id string, o fetch.Options, code int)
 	case err == nil || files.IsNotStarted(err):
 		return code
 	case a.interrupted():
-		a.warnOfFetch(nil, []string{"interrupted. " + textfmt.Step + "Fetch the rest: rc fetch " + id})
+		a.noteOfFetch(suggest.Text("interrupted").With(suggest.RC("Fetch the rest", "fetch", id)))
 		failed = failure.ExitInterrupted
 	case failure.Of(err).Code == failure.CodeNotOwner: // another attempt would fail, too
-		a.warnOfFetch(nil, []string{"could not fetch the results: " + failure.Text(err)})
+		a.noteOfFetch(failure.Message(err).Within("could not fetch the results: ", ""))
 	default:
-		a.warnOfFetch(nil, []string{fmt.Sprintf("could not fetch all results: %s. "+textfmt.Step+"Try again: rc fetch %s", failure.Text(err), id)})
+		a.noteOfFetch(failure.Message(err).Within("could not fetch all results: ", "").With(suggest.RC("Try again", "fetch", id)))
 	}
 	if code == failure.ExitOK {
 		return failed

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -44,13 +45,13 @@ func (a *app) remindToFetch(c *client.Client, id, submitter string) {
 			ids = append(ids, owner)
 		}
 	}
-	lines, cluster := make([]string, len(ids)), a.cluster(c)
+	lines, cluster := make([]suggest.Message, len(ids)), a.cluster(c)
 	var checks sync.WaitGroup
 	for i, id := range ids {
 		checks.Go(func() { lines[i] = fetch.UnfetchedText(ctx, cluster, id, submitter) })
 	}
 	checks.Wait()
-	a.warnOfFetch(nil, slices.DeleteFunc(lines, func(line string) bool { return line == "" }))
+	a.warnOfFetch(nil, slices.DeleteFunc(lines, suggest.Message.IsZero))
 }
 
 // jobOfService returns the ID of a service's newest job, or "" if it is unknown.

@@ -8,6 +8,8 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/files"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 )
 
 type filesCmd struct {
@@ -32,7 +34,7 @@ func (v *filesCmd) Run(a *app) error {
 		return &failure.Usage{Text: "--older-than, --host, --user, --all-users and --yes require --unfetched"}
 	}
 	if v.Job == "" {
-		return &failure.Usage{Text: "name a job or an array, or list all your unfetched results with: rc files --unfetched"}
+		return failure.Misuse(suggest.Text("name a job or an array").With(steps.ListUnfetched))
 	}
 	if v.Purge && (v.Path != "" || v.Saved) {
 		return &failure.Usage{Text: "--purge deletes all files of a job, so it cannot be combined with a path or --saved"}
@@ -54,7 +56,7 @@ func (v *filesCmd) Run(a *app) error {
 	}
 	list, err := files.Of(a.ctx, c, a.cluster(c), v.Job, files.Query{Path: path, Saved: v.Saved})
 	if err != nil && a.interrupted() {
-		return a.endInterrupted("interrupted", "")
+		return a.endInterrupted("interrupted")
 	} else if err != nil {
 		return err
 	}
@@ -85,10 +87,10 @@ func (v *filesCmd) deleteOnHosts(a *app, c *client.Client) error {
 	done, err := a.cluster(c).DeleteResults(a.ctx, v.Job, v.Purge)
 	lines, complete := done.Lines()
 	for _, line := range lines {
-		a.logf("%s", line)
+		a.say(line)
 	}
 	if err != nil && a.interrupted() {
-		return a.endInterrupted("interrupted; a deletion that has begun continues", "")
+		return a.endInterrupted("interrupted; a deletion that has begun continues")
 	} else if err != nil {
 		return err
 	}

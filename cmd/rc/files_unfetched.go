@@ -13,7 +13,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -61,7 +61,7 @@ func (v *filesCmd) runUnfetched(a *app) error {
 	q := job.UnfetchedQuery{ID: v.Job, Host: v.Host, User: v.User, AllUsers: v.AllUsers, OlderThan: v.OlderThan}
 	list, err := cluster.Unfetched(a.ctx, q)
 	if err != nil && a.interrupted() {
-		return a.endInterrupted("interrupted", "")
+		return a.endInterrupted("interrupted")
 	} else if err != nil {
 		return err
 	}
@@ -141,12 +141,16 @@ func (v *filesCmd) summarizeUnfetched(a *app, list *wire.UnfetchedList) {
 		a.logf("found no unfetched results")
 		return
 	}
-	text := "found " + job.UnfetchedText(list.Results)
+	m := suggest.Text("found " + job.UnfetchedText(list.Results))
 	if v.User == "" && !v.AllUsers {
 		largest := list.Results[0]
-		text += ". " + textfmt.Step + strings.TrimSpace("Download: rc fetch "+largest.JobID+" "+largest.FetchFlag)
+		args := []string{"fetch", largest.JobID}
+		if largest.FetchFlag != "" {
+			args = append(args, largest.FetchFlag)
+		}
+		m = m.With(suggest.RC("Download", args...))
 	}
-	a.logf("%s", text)
+	a.say(m)
 }
 
 func (v *filesCmd) deleteUnfetched(a *app, cluster job.Cluster, q job.UnfetchedQuery, list *wire.UnfetchedList) error {
@@ -163,7 +167,7 @@ func (v *filesCmd) deleteUnfetched(a *app, cluster job.Cluster, q job.UnfetchedQ
 		a.logf("%s", done.Summary())
 	}
 	if err != nil && a.interrupted() {
-		return a.endInterrupted("interrupted; a deletion that has begun continues", "")
+		return a.endInterrupted("interrupted; a deletion that has begun continues")
 	} else if err != nil {
 		return err
 	}

@@ -130,7 +130,7 @@ func (v *forwardCmd) Run(a *app) error {
 	end, err := r.Client.WaitTerminal(a.ctx, in.ID, 0)
 	switch {
 	case a.interrupted():
-		return a.endInterrupted("stopped forwarding; "+r.Target+" continues", "")
+		return a.endInterrupted("stopped forwarding; " + r.Target + " continues")
 	case err != nil:
 		return err
 	}

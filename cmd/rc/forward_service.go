@@ -8,6 +8,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/forward"
 	"rcd/cmd/rc/internal/ui"
+	"rcd/internal/text/suggest"
 )
 
 // serviceAccess is how to use a service through rc forward.
@@ -23,7 +24,8 @@ func (v *forwardCmd) service(a *app) error {
 	name, port := v.Hold, uint16(0)
 	switch {
 	case len(v.Ports) > 1, len(v.Ports) == 1 && v.Ports[0].local != 0:
-		return &failure.Usage{Text: fmt.Sprintf("a service has one port, which its host chooses; give only the port on this machine, as in: rc forward %s 8080", name)}
+		return failure.Misuse(suggest.Text("a service has one port, which its host chooses; give only the port on this machine").
+			With(suggest.RC("For example", "forward", name, "8080")))
 	case v.As != "":
 		return &failure.Usage{Text: "--as does not apply to a service, because the caller is the name of your token"}
 	case len(v.Ports) == 1:
@@ -59,7 +61,7 @@ func (v *forwardCmd) service(a *app) error {
 	a.logf("forwarding to service %s until Ctrl-C", name)
 	err = proxy.Run(a.ctx, c, known, func(ctx context.Context) error { return l.Serve(ctx, gate) })
 	if a.interrupted() {
-		return a.endInterrupted("stopped forwarding; service "+name+" is not affected", "")
+		return a.endInterrupted("stopped forwarding; service " + name + " is not affected")
 	}
 	return err
 }

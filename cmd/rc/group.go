@@ -10,6 +10,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -36,7 +37,7 @@ func (v *groupListCmd) Run(a *app, c *client.Client) error {
 	}
 	at := slices.IndexFunc(groups, func(g wire.Group) bool { return g.Name == v.Group })
 	if at < 0 {
-		return failure.NotFound(fmt.Sprintf("no such group %q; see: rc group", v.Group))
+		return failure.NotFound(fmt.Sprintf("no such group %q", v.Group), steps.ListGroups)
 	}
 	return a.showGroup(v.format, &groups[at])
 }

@@ -13,7 +13,7 @@ import (
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 type initCmd struct {
@@ -51,7 +51,7 @@ func (a *app) suggestVolumes(place *project.Place) {
 		}
 	}
 	for _, line := range cluster.Advisor(a.ctx, client.SubmitOptions{}).ForProject(place.Tree, place.Left) {
-		a.cluster(nil).Events(job.Warning{Text: line})
+		a.cluster(nil).Events(job.Warning(line))
 	}
 }
 
@@ -63,8 +63,8 @@ func (a *app) warnOfEnvironments(place *project.Place) {
 	for _, e := range place.Tree.Entries {
 		if dir, found := strings.CutSuffix(e.Path, "/pyvenv.cfg"); found {
 			// Exclude only site-packages, because the directory may also contain the user's code.
-			exclude := mirror.AppendCommand(place.Tree.Dir, worktree.Pattern(dir+"/")+"**/site-packages/")
-			a.logf("%q has a virtual environment, which works only on this machine. "+textfmt.Step+"Exclude its packages: %s", dir, exclude)
+			exclude := mirror.AppendStep("Exclude its packages", place.Tree.Dir, worktree.Pattern(dir+"/")+"**/site-packages/")
+			a.say(suggest.Textf("%q has a virtual environment, which works only on this machine", dir).With(exclude))
 		}
 	}
 }
@@ -109,7 +109,7 @@ func (v *initCmd) Run(a *app) error {
 	if a.conf.Err != nil {
 		a.logf("wrote %s. You are not logged in yet; use rc login CODE; %s", place.Name(), setsUpCluster)
 	} else {
-		a.logf("wrote %s. "+textfmt.Step+"Preview a job: rc run --explain", place.Name())
+		a.say(suggest.Text("wrote " + place.Name()).With(suggest.RC("Preview a job", "run", "--explain")))
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/internal/net/pki"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -38,7 +40,7 @@ func (v *issuerListCmd) Run(a *app, c *client.Client) error {
 	}
 	at := slices.IndexFunc(issuers, func(i wire.Issuer) bool { return i.Name == v.Issuer })
 	if at < 0 {
-		return failure.NotFound(fmt.Sprintf("no such issuer %q; see: rc issuer", v.Issuer))
+		return failure.NotFound(fmt.Sprintf("no such issuer %q", v.Issuer), steps.ListIssuers)
 	}
 	return a.showIssuer(v.format, &issuers[at])
 }
@@ -96,7 +98,8 @@ func (v *issuerRmCmd) Run(a *app, c *client.Client) error {
 	if err := c.RemoveIssuer(a.ctx, v.Issuer); err != nil {
 		return err
 	}
-	err := a.done("removed issuer %s; its users' jobs keep running, see: rc issuer people --lapsed", v.Issuer)
+	err := a.doneWith(suggest.Textf("removed issuer %s; its users' jobs keep running", v.Issuer).
+		With(suggest.RC("List the users who have jobs", "issuer", "people", "--lapsed")))
 	v.warnOfVolumes(a, c)
 	return err
 }
@@ -107,7 +110,7 @@ func (v *issuerRmCmd) warnOfVolumes(a *app, c *client.Client) {
 	defer cancel()
 	people, err := c.People(ctx)
 	if err != nil { // the caller may have signed in with that issuer
-		a.warn("the volumes of its users are unknown. Before you delete a Unix account, check its ~/rc-volumes")
+		a.warn(suggest.Text("the volumes of its users are unknown. Before you delete a Unix account, check its ~/rc-volumes"))
 	}
 	var users []string
 	for _, p := range people {

@@ -13,7 +13,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/net/overload"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -69,7 +69,7 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 func (v *killCmd) killAll(a *app, c *client.Client, rows []wire.JobRow, by string) error {
 	results := a.cluster(c).KillAll(a.ctx, rows, v.Jobs, v.options(by))
 	if a.interrupted() {
-		return a.endInterrupted("interrupted; some jobs may not have been stopped", textfmt.Step+"Check: rc ps")
+		return a.endInterrupted("interrupted; some jobs may not have been stopped", suggest.RC("Check", "ps"))
 	}
 	return a.each(v.Jobs, func(id string) error {
 		if describe.IsArrayID(id) {
@@ -146,9 +146,10 @@ func (a *app) reportKill(c *client.Client, id string, err error) error {
 	job, err := c.Job(ctx, id)
 	switch {
 	case err != nil && a.interrupted():
-		return a.endInterrupted("interrupted; stopping job "+id, textfmt.Step+"Wait for it: rc wait "+id)
+		return a.endInterrupted("interrupted; stopping job "+id, suggest.RC("Wait for it", "wait", id))
 	case err != nil:
-		a.logf("stopping job %s, but could not read its state: %s. "+textfmt.Step+"Wait for it: rc wait %s", id, failure.Text(err), id)
+		a.say(failure.Message(err).Within("stopping job "+id+", but could not read its state: ", "").
+			With(suggest.RC("Wait for it", "wait", id)))
 	default:
 		a.follow(func() *wire.Job { return job })
 		a.logf("%s", describe.Stop(job))
@@ -186,7 +187,8 @@ func (v *releaseCmd) release(a *app, c *client.Client, id string) error {
 	defer a.remindToFetch(c, job.ID, v.As)
 	switch {
 	case client.Terminal(job) && len(inside) > 0:
-		a.logf("released %s; its device is free when the jobs inside have stopped. "+textfmt.Step+"Wait for them: rc wait %s", job.ID, strings.Join(inside, " "))
+		a.say(suggest.Text("released " + job.ID + "; its device is free when the jobs inside have stopped").
+			With(suggest.RC("Wait for them", append([]string{"wait"}, inside...)...)))
 		if a.interrupted() {
 			return failure.Exit(failure.ExitInterrupted)
 		}

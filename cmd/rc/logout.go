@@ -44,7 +44,7 @@ func (v *logoutCmd) Run(a *app) error {
 	name := cmp.Or(v.As, a.conf.Context)
 	saved, found := logins.Contexts[name]
 	if !found {
-		return failure.NotFound("the selected context has no login that rc login saved; choose one with --name, see: rc context list")
+		return failure.NotFound("the selected context has no login that rc login saved; choose one with --name", listContexts)
 	}
 	if err := v.confirm(a.ctx, path, saved.Token); err != nil {
 		return err

@@ -19,12 +19,12 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/config"
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/help"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm"
+	"rcd/internal/text/suggest"
 )
 
 // cli is the command line.
@@ -174,7 +174,7 @@ func run() int {
 	a.line, a.verb, a.forPrograms = parsed, verbIn(parsed), forPrograms(parsed)
 	a.args, a.stale = args, readsStale(parsed)
 	if err != nil {
-		return a.fail(&failure.Usage{Text: a.parseError(err)})
+		return a.fail(a.parseError(err))
 	}
 	if err := cmp.Or(checkValues(parsed), a.checkSwitches()); err != nil {
 		return a.fail(err)
@@ -318,11 +318,11 @@ func (a *app) client() (*client.Client, error) { return a.clientAs("") }
 // clientAs is client for requests that name no submitter themselves.
 func (a *app) clientAs(submitter string) (*client.Client, error) {
 	c, err := a.conf.NewClient(client.Options{Submitter: submitter, Stale: a.stale, WaitForNetwork: a.waitsForNetwork(), Notify: func(n client.Notice) {
-		text := n.String()
-		if step := a.staleStep(); step != "" && n.StaleHelps {
-			text += ". " + step
+		notice := suggest.Text(n.String())
+		if stale, ok := a.staleStep(); ok && n.StaleHelps {
+			notice = notice.With(stale)
 		}
-		a.logf("%s", text)
+		a.say(notice)
 	}})
 	if out, ok := a.stdout.(*table.Output); ok && a.stale && err == nil {
 		out.Stale = c.StaleRead
@@ -330,20 +330,27 @@ func (a *app) clientAs(submitter string) (*client.Client, error) {
 	return c, err
 }
 
-// logf prints one message to stderr, or stores it for the final object. Control characters are escaped.
-func (a *app) logf(format string, args ...any) {
+// logf is say for a message without steps.
+func (a *app) logf(format string, args ...any) { a.say(suggest.Textf(format, args...)) }
+
+// say prints one message to stderr, or stores it for the final object. Control characters are escaped.
+func (a *app) say(m suggest.Message) {
 	a.endRoutine()
-	a.logAhead(format, args...)
+	a.sayAhead(m)
 }
 
-// logAhead is logf for a message that can precede those of logRoutine.
-func (a *app) logAhead(format string, args ...any) {
-	message := a.withScope(fmt.Sprintf(format, args...))
+// layOut returns a message as it is printed to w, with the scope in its commands.
+func (a *app) layOut(w io.Writer, m suggest.Message) string {
+	return term.LayOut(w, a.scope().message(m))
+}
+
+// sayAhead is say for a message that can precede those of logRoutine.
+func (a *app) sayAhead(m suggest.Message) {
 	if a.outcome != nil {
-		a.outcome.set(failure.Result{Message: human.Clean(message), Next: message})
+		a.outcome.set(failure.Result{Message: cleaned(m)})
 		return
 	}
-	text := term.LayOut(a.stderr, message)
+	text := a.layOut(a.stderr, m)
 	if term.OnTerminal(a.stderr) {
 		term.EndRow(a.stderr)
 		if a.routine.on && strings.HasPrefix(text, "warning: ") && !strings.Contains(text, "\n") {

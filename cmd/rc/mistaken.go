@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -13,9 +12,8 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // forService contains the commands for words that people try after rc service.
@@ -25,29 +23,35 @@ var forService = map[string]string{
 	"kill": "service stop", "delete": "service rm", "remove": "service rm", "share": "service change",
 }
 
-// otherCommand returns the message for words that the parser has left and that another command accepts, or "".
-func (a *app) otherCommand(rest []string) string {
+// otherCommand returns the message for words that the parser has left, if another command accepts them.
+func (a *app) otherCommand(rest []string) suggest.Message {
 	word := rest[0]
 	switch a.verb {
 	case "service":
-		if verb := forService[word]; verb != "" {
-			return fmt.Sprintf("unknown command %q; use rc %s %s", word, verb, cmp.Or(human.WholeCommand(rest[1:]), "NAME"))
+		verb := strings.Fields(forService[word])
+		if len(verb) == 0 {
+			break
 		}
+		meant := suggest.RC("Use", slices.Concat(verb, rest[1:])...)
+		if len(rest) == 1 {
+			meant = suggest.Template("Use", append(verb, "NAME")...)
+		}
+		return suggest.Textf("unknown command %q", word).With(meant)
 	case "status", "ps", "devices", "hosts":
-		meant := "describe " + textfmt.ShellWord(word)
+		m := suggest.Textf("unexpected argument %q", word)
 		switch {
 		case word == "list" || word == "ls":
-			meant = a.verb
+			return m.With(suggest.RC("Use", a.verb))
 		case strings.ContainsAny(word, "=<>"):
-			meant = "devices --select " + textfmt.ShellWord(word)
+			return m.With(suggest.RC("Use", "devices", "--select", word))
 		case (a.verb == "devices" || a.verb == "hosts") && !strings.Contains(word, ":"):
-			meant = "devices --select " + textfmt.ShellWord("host="+word)
+			return m.With(suggest.RC("Use", "devices", "--select", "host="+word))
 		case a.verb == "ps" && !strings.ContainsAny(word, ":0123456789"): // no ID
-			meant = fmt.Sprintf("ps --name %s, or rc jobs --submitter %[1]s", textfmt.ShellWord(word))
+			return m.With(suggest.RC("Filter by name", "ps", "--name", word), suggest.RC("Filter by user", "jobs", "--submitter", word))
 		}
-		return fmt.Sprintf("unexpected argument %q; use rc %s", word, meant)
+		return m.With(suggest.RC("Use", "describe", word))
 	}
-	return ""
+	return suggest.Message{}
 }
 
 // detachAdvice is for those who know -d from docker.
@@ -76,49 +80,49 @@ func (a *app) explainArguments(err error) error {
 	if exit != failure.ExitNotFound && exit != failure.ExitUsage {
 		return err
 	}
-	text := a.nameAdvice()
+	advice := a.nameAdvice()
 	if value, found := a.afterShortDevice(); found && a.verb == "run" && a.command == nil && !strings.Contains(value, ":") {
 		// Keep the original error, because the advice is only a guess at its cause.
-		text = textfmt.StepsInline(err.Error()) + "; " + detachAdvice
+		advice = suggest.Of(err).Within("", "; "+detachAdvice)
 	}
-	if text == "" {
+	if advice.IsZero() {
 		return err
 	}
-	return &failure.State{Exit: exit, Code: failure.Of(err).Code, Text: text}
+	return failure.Refusal(exit, failure.Of(err).Code, advice)
 }
 
 // nameTimeout limits the search for a name, which only improves a message.
 const nameTimeout = 2 * time.Second
 
-// nameAdvice returns what to type if the first argument is the name of a job instead of its ID, or "".
-func (a *app) nameAdvice() string {
+// nameAdvice returns what to type if the first argument is the name of a job instead of its ID.
+func (a *app) nameAdvice() (none suggest.Message) {
 	arguments := a.line.Selected().Positional
 	if len(arguments) == 0 || jobUseOf(a.verb, arguments[0]) == noJob {
-		return ""
+		return none
 	}
 	words := wordsIn(arguments[0])
 	if len(words) == 0 {
-		return ""
+		return none
 	}
 	name := *words[0]
 	isID := describe.JobID.MatchString(name) || describe.IsArrayID(name)
 	if name == "" || isID || strings.Contains(name, ":") || a.verb == "cp" {
-		return ""
+		return none
 	}
 	id := a.newestNamed(name)
 	if id == "" {
-		return ""
+		return none
 	}
-	text := fmt.Sprintf("%q is the name of a job, not an ID. ", name)
-	list := textfmt.Step + "List them: rc jobs --name " + textfmt.ShellWord(name)
+	m := suggest.Textf("%q is the name of a job, not an ID", name)
+	list := suggest.RC("List them", "jobs", "--name", name)
 	if !slices.Contains([]string{"logs", "describe", "why", "files", "fetch", "wait"}, a.verb) {
-		return text + list // do not guess which job to modify
+		return m.With(list) // do not guess which job to modify
 	}
 	args := slices.Clone(a.args)
 	if at := slices.Index(args[1:], name); at >= 0 {
 		args[1+at] = id
 	}
-	return text + textfmt.Step + "Use the newest: rc " + human.WholeCommand(args) + list
+	return m.With(suggest.RC("Use the newest", args...), list)
 }
 
 // newestNamed returns the ID of the newest job or array with a name, preferably of the user. It returns

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/alecthomas/kong"
@@ -10,8 +11,8 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
-	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -46,8 +47,8 @@ type outcome struct {
 
 	mu       sync.Mutex     // guards the fields below, because messages also come from the background
 	result   failure.Result // the last message or error
-	warnings []string
-	steps    string // the marked steps of a fetch's warnings
+	warnings []suggest.Message
+	steps    []suggest.Step // of the warnings, and of a fetch's conflicts
 	advice   []wire.Advice
 }
 
@@ -68,28 +69,49 @@ func (o *outcome) set(f failure.Result) {
 	o.result = f
 }
 
-// warn adds a warning, which later messages do not replace.
-func (o *outcome) warn(text string) {
+// setHint replaces the hint of the last message. The steps of an earlier hint remain.
+func (o *outcome) setHint(m suggest.Message) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.warnings = append(o.warnings, text)
+	o.result.Next = slices.Concat(o.result.Hint.Steps, o.result.Next)
+	o.result.Hint = cleaned(m)
 }
 
-// addSteps saves the suggested steps of a message for the final result. The steps of successive
-// messages accumulate.
-func (o *outcome) addSteps(message string) {
+// warn adds a warning and its steps, which later messages do not replace.
+func (o *outcome) warn(m suggest.Message) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.steps += failure.Marked(message)
+	o.warnings = append(o.warnings, cleaned(m))
+	o.steps = append(o.steps, m.Steps...)
+}
+
+// addSteps adds steps, which later messages do not replace.
+func (o *outcome) addSteps(steps []suggest.Step) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.steps = append(o.steps, steps...)
+}
+
+// cleaned escapes the hidden characters of a message. A step that has some can no longer run, so it
+// becomes advice.
+func cleaned(m suggest.Message) suggest.Message {
+	clean := suggest.Text(human.Clean(m.Text))
+	for _, step := range m.Steps {
+		if line := human.Clean(step.String()); line != step.String() {
+			step = suggest.Advice(line)
+		}
+		clean = clean.With(step)
+	}
+	return clean
 }
 
 // warn prints a warning, or adds it to the final object.
-func (a *app) warn(text string) {
+func (a *app) warn(m suggest.Message) {
 	if a.outcome != nil {
-		a.outcome.warn(human.Clean(text))
+		a.outcome.warn(m)
 		return
 	}
-	a.logAhead("warning: %s", text)
+	a.sayAhead(m.Within("warning: ", ""))
 }
 
 // advise stores the advice for the job, which the final object has unless the job has started.
@@ -108,11 +130,16 @@ func (a *app) follow(job func() *wire.Job) {
 
 // done prints the result of a change to stdout, as a line or in the final object.
 func (a *app) done(format string, args ...any) error {
+	return a.doneWith(suggest.Textf(format, args...))
+}
+
+// doneWith is done for a message that can have steps.
+func (a *app) doneWith(m suggest.Message) error {
 	if a.outcome != nil {
-		a.logf(format, args...)
+		a.say(m)
 		return nil
 	}
-	_, err := fmt.Fprintln(a.stdout, term.LayOut(a.stdout, fmt.Sprintf(format, args...)))
+	_, err := fmt.Fprintln(a.stdout, a.layOut(a.stdout, m))
 	return err
 }
 
@@ -126,8 +153,8 @@ func (a *app) finish(code int) error {
 	defer o.mu.Unlock()
 	f := o.result
 	f.Warnings, o.result, o.warnings = o.warnings, failure.Result{}, nil
-	f.Next += o.steps
-	o.steps = ""
+	f.Next = slices.Concat(f.Next, o.steps)
+	o.steps = nil
 	if f.Code == "" {
 		f.Code = exitNames[code]
 	}
@@ -168,7 +195,7 @@ func describeIn(f *failure.Result, job *wire.Job) {
 	if f.Code == "" {
 		f.Code = human.FirstOf(job.Code, job.State)
 	}
-	if f.Message == "" {
-		f.Message = describe.EndText(job)
+	if f.Message.IsZero() {
+		f.Message = suggest.Text(describe.EndText(job))
 	}
 }

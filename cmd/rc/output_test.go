@@ -15,7 +15,7 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/cli/term"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // drives reports whether a character must be escaped on a terminal.
@@ -99,13 +99,14 @@ func TestShortFlagsAcceptAnEqualsSign(t *testing.T) {
 }
 
 func TestAlternativesAreBelowTheMessageWithoutATerminal(t *testing.T) {
-	for text, want := range map[string]string{
-		"job j-1 assigned to a:b. " + textfmt.Steps("Follow: rc logs -f j-1", "Stop: rc kill j-1"): "job j-1 assigned to a:b\n    Follow: rc logs -f j-1\n    Stop: rc kill j-1",
-		"j-1 wrote 1 file. " + textfmt.Steps("Fetch: rc fetch j-1"):                                "j-1 wrote 1 file. Fetch: rc fetch j-1",
-		"cannot read a. Fix: rm x   Fix: rm y\n    Fix: rm z":                                      "cannot read a. Fix: rm x   Fix: rm y     Fix: rm z",
-		"no such job; see: rc jobs":                                                                "no such job; see: rc jobs",
+	follow, stop := suggest.RC("Follow", "logs", "-f", "j-1"), suggest.RC("Stop", "kill", "j-1")
+	for want, m := range map[string]suggest.Message{
+		"job j-1 assigned to a:b\n    Follow: rc logs -f j-1\n    Stop: rc kill j-1": suggest.Text("job j-1 assigned to a:b").With(follow, stop),
+		"j-1 wrote 1 file. Fetch: rc fetch j-1":                                      suggest.Text("j-1 wrote 1 file").With(suggest.RC("Fetch", "fetch", "j-1")),
+		"cannot read a. Fix: rm x   Fix: rm y     Fix: rm z":                         suggest.Text("cannot read a. Fix: rm x   Fix: rm y\n    Fix: rm z"),
+		"no such job; see: rc jobs":                                                  suggest.Text("no such job; see: rc jobs"),
 	} {
-		if got := term.LayOut(io.Discard, text); got != want {
+		if got := term.LayOut(io.Discard, m); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

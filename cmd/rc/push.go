@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
 	"rcd/internal/files/edits"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -27,7 +28,7 @@ func (v *pushCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return target.Job })
-	note := func(line string) { a.warnOfFetch(nil, []string{line}) }
+	note := func(line string) { a.noteOfFetch(suggest.Text(line)) }
 	report, err := fetch.Push(a.ctx, a.cluster(c), target, fetch.Options{Submitter: v.As, Note: note})
 	if a.outcome != nil {
 		a.outcome.pushed = report
@@ -36,20 +37,22 @@ func (v *pushCmd) Run(a *app, c *client.Client) error {
 		a.reportPush(cmp.Or(target.Job.Service, target.Job.ID), report)
 	}
 	if err != nil && a.interrupted() {
-		return a.endInterrupted("interrupted; some files may not have been pushed", textfmt.Step+"Continue: rc push "+v.Job)
+		return a.endInterrupted("interrupted; some files may not have been pushed", suggest.RC("Continue", "push", v.Job))
 	}
 	return err
 }
 
 func (a *app) reportPush(id string, report *failure.Pushed) {
+	help := suggest.RC("", "help", "push")
 	for _, group := range []struct {
 		reason edits.Verdict
 		text   string
+		step   suggest.Step
 	}{
-		{edits.Changed, "skipped %s that the job has changed: %s. Get the job's version: rc fetch " + id},
-		{edits.Deleted, "skipped %s that the job has deleted: %s. To restore a file, see: rc help push"},
-		{edits.Blocked, "skipped %s blocked by a directory, a symlink or permissions in the job: %s"},
-		{edits.Ignored, "skipped %s that a job generated and git ignores: %s. To overwrite the job's version, see: rc help push"},
+		{edits.Changed, "skipped %s that the job has changed: %s", suggest.RC("Get the job's version", "fetch", id)},
+		{edits.Deleted, "skipped %s that the job has deleted: %s", help.Labeled("To restore a file, see")},
+		{edits.Blocked, "skipped %s blocked by a directory, a symlink or permissions in the job: %s", suggest.Step{}},
+		{edits.Ignored, "skipped %s that a job generated and git ignores: %s", help.Labeled("To overwrite the job's version, see")},
 	} {
 		var names []string
 		for _, skipped := range report.Skipped {
@@ -58,7 +61,8 @@ func (a *app) reportPush(id string, report *failure.Pushed) {
 			}
 		}
 		if len(names) > 0 {
-			a.warnOfFetch([]string{fmt.Sprintf(group.text, textfmt.Count(len(names), "file"), firstPaths(names))}, nil)
+			m := suggest.Textf(group.text, textfmt.Count(len(names), "file"), firstPaths(names))
+			a.warnOfFetch([]suggest.Message{m.With(group.step)}, nil)
 		}
 	}
 	switch {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -39,7 +40,7 @@ func (a *app) checkRedirect() error {
 		return &failure.Usage{Text: text}
 	}
 	if text != "" {
-		a.warn(text)
+		a.warn(suggest.Text(text))
 	}
 	return nil
 }

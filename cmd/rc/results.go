@@ -9,7 +9,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -23,8 +23,10 @@ type resultsFlags struct {
 	MirrorHome bool     `negatable:"" help:"Like --mirror, but also use your local home path on the host, so that ../data and ~/data work."`
 }
 
+var fetchAndDetach = suggest.Text("--fetch cannot be combined with --detach").
+	With(suggest.Template("Wait for the job and fetch", "wait", "--fetch", "ID"), suggest.Template("Fetch later", "fetch", "ID"))
+
 const (
-	fetchAndDetach  = "--fetch cannot be combined with --detach. " + textfmt.Step + "Wait for the job and fetch: rc wait --fetch ID" + textfmt.Step + "Fetch later: rc fetch ID"
 	fetchNeedsFiles = "--fetch needs a job with a directory of its own; run rc init, or add --sync or --results"
 	resultsAndNone  = "--results cannot be combined with --no-results"
 	noWaitResults   = "--no-wait cannot be combined with --from or --resume, because the job must wait for the results; to limit the wait, use --timeout"
@@ -41,7 +43,7 @@ func (v *runCmd) parseResults() (err error) {
 	case v.From != nil && v.NoWait:
 		return refuse(noWaitResults)
 	case v.Fetch && v.Detach:
-		return refuse(fetchAndDetach)
+		return failure.Misuse(fetchAndDetach)
 	case v.Fetch && v.Sync == "" && v.Results == nil && v.From == nil:
 		return refuse(fetchNeedsFiles)
 	}
@@ -71,7 +73,7 @@ func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
 	case v.NoResults && c.Results != nil && len(*c.Results) > 0:
 		return refuse(resultsAndNone)
 	case v.Fetch && v.Detach:
-		return refuse(fetchAndDetach)
+		return failure.Misuse(fetchAndDetach)
 	case waits && v.In != "":
 		return refuse("--in cannot be combined with --from or --resume; without --in, the job takes over the hold that --keep has made")
 	case waits && v.NoWait:

@@ -20,7 +20,8 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/envfile"
 	"rcd/cmd/rc/internal/submit"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -333,7 +334,7 @@ func (v *runCmd) warnOfSbatch(a *app) {
 		dir = filepath.Join(v.Sync, dir)
 	}
 	if text := foreign.BatchWarning(v.Command, dir, os.Stdin); text != "" {
-		fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
+		fmt.Fprintf(a.stderr, "rc: warning: %s\n", a.layOut(a.stderr, suggest.Text(text)))
 	}
 }
 
@@ -363,7 +364,8 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		r.meter.close() // the output of the job is not a message
 	}
 	if detach {
-		err := r.detach(textfmt.Step + "Follow: rc logs -f %[1]s" + textfmt.Step + "Wait: rc wait %[1]s" + textfmt.Step + "Stop: rc kill %[1]s")
+		id := r.Job.ID
+		err := r.detach(suggest.RC("Follow", "logs", "-f", id), suggest.RC("Wait", "wait", id), suggest.RC("Stop", "kill", id))
 		if err == nil && term.OnTerminal(os.Stdout) { // a script does not wait for advice
 			r.Advise()
 		}
@@ -424,7 +426,7 @@ func (r *runner) exit() error {
 		r.app.logf("ended %s", human.Clean(job.Background))
 	}
 	if text := r.Disturbance(); text != "" {
-		r.app.logf("%s; see: rc describe %s", human.Clean(text), job.ID)
+		r.app.say(suggest.Text(text).With(steps.ShowJob(job.ID)))
 	}
 	exited := (job.Code == "" || job.Code == model.EndExited.String()) && !job.SetupFailed
 	if !exited || job.ExitCode == nil || job.KillReason != "" || job.CutShort { // otherwise the exit code is enough
@@ -450,7 +452,7 @@ func (r *runner) exit() error {
 }
 
 // detach prints the job ID to stdout, and the next commands to stderr.
-func (r *runner) detach(next string) error {
+func (r *runner) detach(next ...suggest.Step) error {
 	where := "queued for " + r.Target
 	if r.Job.State != "queued" {
 		where = describe.Assignment(r.Job)
@@ -463,7 +465,7 @@ func (r *runner) detach(next string) error {
 	if r.Job.Code == model.EndDependency.String() { // a parent had already failed
 		return r.exit()
 	}
-	r.app.logf(describe.JobName(r.Job)+" %[2]s. "+next, r.Job.ID, where)
+	r.app.say(suggest.Text(describe.JobName(r.Job) + " " + where).With(next...))
 	return nil
 }
 
@@ -500,18 +502,18 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			e = note.Event
 		}
 		if w, warns := e.(job.Warning); warns && a.outcome != nil {
-			a.outcome.warn(human.Clean(w.Text))
+			a.outcome.warn(suggest.Message(w))
 			return
 		}
 		if tip, ok := e.(job.Tip); ok {
 			if a.outcome == nil && markShown(tip.Topic) {
-				a.logAhead("%s", tip)
+				a.sayAhead(tip.Message())
 			}
 			return
 		}
 		switch e.(type) {
 		case job.Warning, job.CopyNote, job.VolumeNote:
-			a.logAhead("%s", e)
+			a.sayAhead(job.MessageOf(e))
 			return
 		case job.Routine:
 			if !a.routine.quiet {
@@ -535,7 +537,7 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			a.outcome.advise(advised.All)
 			return
 		}
-		a.logf("%s", e)
+		a.say(job.MessageOf(e))
 	}}
 }
 

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -51,7 +52,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	}
 	report, warnings, err := r.Apply(a.conf)
 	for _, text := range warnings {
-		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
+		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", a.layOut(a.stderr, suggest.Text(text)))
 	}
 	ordinaryRun := a.outcome == nil && !v.Explain && v.service == nil
 	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && ordinaryRun

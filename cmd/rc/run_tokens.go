@@ -7,7 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -54,5 +54,9 @@ func (t typedJob) checkTokens(assigned int, env map[string]string, secrets *mode
 	if line == "" || secrets.CheckNoSecretIn("the suggestion", line) != nil {
 		return found.CheckCommand(program)
 	}
-	return &failure.Usage{Text: found.Revealed("the command") + ". " + textfmt.Step + "Pass it as a secret: " + line}
+	step := suggest.Run("Pass it as a secret", words...)
+	if tokens.In(words...) != nil { // the shell must expand the variables that replace them
+		step = suggest.Advice(step.Label + ": " + line)
+	}
+	return failure.Misuse(suggest.Text(found.Revealed("the command")).With(step))
 }

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"unicode"
 
-	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/envfile"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -73,6 +73,6 @@ func (v *runCmd) warnOfVariables(a *app, env map[string]string) {
 func (a *app) adviseSecrets(env map[string]string, secrets []string) {
 	if names := job.UnmaskedSecrets(env, secrets); names != nil {
 		text := fmt.Sprintf("%s; add --secret %s", job.UnmaskedText(names), textfmt.ShellWord(strings.Join(names, ",")))
-		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
+		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", a.layOut(a.stderr, suggest.Text(text)))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/auth/login"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -52,5 +53,6 @@ func notInJob(id string) error {
 	if id != "" {
 		return &failure.Usage{Text: client.ErrNotInJob.Error()}
 	}
-	return &failure.Usage{Text: "rc save works only inside a job; from here, use: rc exec JOB -- rc save"}
+	return failure.Misuse(suggest.Text("rc save works only inside a job").
+		With(suggest.Template("From here, use", "exec", "JOB", "--", "rc", "save")))
 }

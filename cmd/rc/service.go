@@ -14,7 +14,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -127,7 +127,8 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 	}
 	switch {
 	case err != nil && a.interrupted():
-		return a.endInterrupted("interrupted; service "+s.Name+" continues to start", textfmt.Step+"Check: rc service show "+s.Name+textfmt.Step+"Stop: rc service stop "+s.Name)
+		return a.endInterrupted("interrupted; service "+s.Name+" continues to start",
+			suggest.RC("Check", "service", "show", s.Name), suggest.RC("Stop", "service", "stop", s.Name))
 	case err != nil:
 		return err
 	}
@@ -145,13 +146,15 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 		for _, warning := range s.Warnings {
 			a.logf("warning: %s", warning)
 		}
-		a.logf("%s. "+textfmt.Step+"Logs: rc logs -f %[2]s"+textfmt.Step+"In a browser: rc forward %[2]s", describe.ServiceSentence(s, a.now()), s.Name)
+		a.say(suggest.Text(describe.ServiceSentence(s, a.now())).
+			With(suggest.RC("Logs", "logs", "-f", s.Name), suggest.RC("In a browser", "forward", s.Name)))
 		_, err := fmt.Fprintln(a.stdout, human.FirstOf(d.URL, s.Path))
 		return err
 	})
 	if err == nil && s.Off() {
 		a.hintForService(c, s)
-		return &failure.State{Exit: failure.ExitNoCode, Code: "service_" + s.State, Text: describe.ServiceSentence(s, a.now()) + "; see: rc service show " + s.Name}
+		m := suggest.Text(describe.ServiceSentence(s, a.now())).With(suggest.RC("Show the service", "service", "show", s.Name))
+		return failure.Refusal(failure.ExitNoCode, "service_"+s.State, m)
 	}
 	return err
 }
@@ -199,7 +202,8 @@ func (a *app) stopService(c *client.Client, name string, o client.KillOptions) e
 	case err != nil:
 		return err
 	case len(s.Devices) > 0:
-		a.logf("stopped service %s; its job finishes the open requests. "+textfmt.Step+"Wait for it: rc wait %s", name, s.Job)
+		a.say(suggest.Text("stopped service " + name + "; its job finishes the open requests").
+			With(suggest.RC("Wait for it", "wait", s.Job)))
 	default:
 		a.logf("stopped service %s", name)
 	}

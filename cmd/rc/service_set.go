@@ -10,7 +10,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 type serviceSetCmd struct {
@@ -139,7 +139,7 @@ func (v *serviceRun) run(r *runner, o client.SubmitOptions) error {
 		r.meter.close() // the output of the job is not a message
 	}
 	if old := v.Result.Replaces; old != "" && !table.IsData(v.Output) {
-		r.app.logf("this replaces %s. "+textfmt.Step+"To roll back: rc again %[1]s", old)
+		r.app.say(suggest.Text("this replaces " + old).With(suggest.RC("To roll back", "again", old)))
 	}
 	r.app.remindToFetch(r.Client, replaced, r.Submitter)
 	return v.await(r.app, r.Client, v.Result)

@@ -12,7 +12,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // repeatedSignalGrace is long enough to cancel a job. timeout(1) sends its signal to the command and
@@ -84,22 +84,28 @@ func exitInterrupted() {
 
 // stoppedWatching handles Ctrl-C of a command that only reads.
 func (a *app) stoppedWatching() error {
-	return a.endInterrupted("stopped watching; jobs are not affected", "")
+	return a.endInterrupted("stopped watching; jobs are not affected")
 }
 
 // endInterrupted prints a message after Ctrl-C and returns the exit code.
-func (a *app) endInterrupted(message, hint string) error {
-	a.report(failure.Result{Code: failure.CodeInterrupted, Message: message, Hint: hint})
+func (a *app) endInterrupted(text string, steps ...suggest.Step) error {
+	return a.endInterruptedWith(text, suggest.Steps(steps...))
+}
+
+// endInterruptedWith is endInterrupted for a hint that can have a text.
+func (a *app) endInterruptedWith(text string, hint suggest.Message) error {
+	a.report(failure.Result{Code: failure.CodeInterrupted, Message: suggest.Text(text), Hint: hint})
 	return failure.Exit(failure.ExitInterrupted)
 }
 
 // requestInterrupted handles Ctrl-C during a request.
 func (a *app) requestInterrupted(err error) error {
 	var outage *client.OutageError
-	f := failure.Result{Code: failure.CodeInterrupted, Message: "interrupted; nothing was changed"}
+	f := failure.Result{Code: failure.CodeInterrupted, Message: suggest.Text("interrupted; nothing was changed")}
 	if errors.As(err, &outage) && outage.Unknown {
-		f.Message = "interrupted; the request was already sent and may have taken effect"
-		f.Hint, f.RequestID = textfmt.Steps("Check your jobs before you retry: rc jobs", "Check the devices: rc devices"), outage.RequestID
+		f.Message = suggest.Text("interrupted; the request was already sent and may have taken effect")
+		f.Hint = suggest.Steps(suggest.RC("Check your jobs before you retry", "jobs"), suggest.RC("Check the devices", "devices"))
+		f.RequestID = outage.RequestID
 	}
 	a.report(f)
 	return failure.Exit(failure.ExitInterrupted)

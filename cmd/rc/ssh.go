@@ -18,6 +18,8 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/ssh"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -91,7 +93,8 @@ func (v *sshCmd) open(a *app, files *ssh.Files, name string, words []string) err
 	}
 	if in.Image != "" && len(words) == 0 && term.IsTerminal(int(os.Stdin.Fd())) {
 		r.Client.Close()
-		a.logf("the shell runs in a container of %s; for one on the host, use rc ssh -t %s -- bash", in.Image, in.ID)
+		a.say(suggest.Text("the shell runs in a container of " + in.Image).
+			With(suggest.RC("For one on the host", "ssh", "-t", in.ID, "--", "bash")))
 		return (&execCmd{Hold: in.ID, jobFlags: jobFlags{TTY: true, As: v.As}}).Run(a)
 	}
 	server, err := r.Client.Forward(in, r.Submitter).SSHServer(a.ctx)
@@ -103,7 +106,8 @@ func (v *sshCmd) open(a *app, files *ssh.Files, name string, words []string) err
 		return err
 	}
 	if in.Image != "" {
-		a.logf("the session is on the host, outside of the container; for one inside, use rc exec --tty %s", in.ID)
+		a.say(suggest.Text("the session is on the host, outside of the container").
+			With(suggest.RC("For one inside", "exec", "--tty", in.ID)))
 	}
 	argv := []string{"ssh", "-l", server.User}
 	as := ""
@@ -249,7 +253,8 @@ func (v *sshCmd) find(a *app, host string) (*runner, *wire.Job, error) {
 			return nil, nil, err
 		}
 		if name == "" {
-			return nil, nil, failure.NotFound(fmt.Sprintf("no hold, job or device for the host %s; use rc-ID or rc-HOST.DEVICE, or run ssh again if it is a host of your own", host))
+			return nil, nil, failure.NotFound(fmt.Sprintf("no hold, job or device for the host %s; use rc-ID or rc-HOST.DEVICE, or run ssh again if it is a host of your own", host),
+				steps.ListJobs)
 		}
 	}
 	r := a.runner(c, v.As)

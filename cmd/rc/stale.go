@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -24,19 +25,18 @@ func readsStale(line *kong.Context) bool {
 	return slices.ContainsFunc(line.Path, func(step *kong.Path) bool { return isStale(step.Flag) && line.Value(step).Bool() })
 }
 
-// staleStep returns the next step for a read that fails without a leader, or "" if the command has no
-// --stale.
-func (a *app) staleStep() string {
+// staleStep returns the next step for a read that fails without a leader, if the command has --stale.
+func (a *app) staleStep() (step suggest.Step, ok bool) {
 	if a.line == nil || a.stale || a.line.Selected() == nil || !slices.ContainsFunc(a.line.Selected().Flags, isStale) {
-		return ""
+		return step, false
 	}
 	if a.verb == "run" && !slices.Contains(a.args, "--explain") {
-		return "" // it reads the state of its own job
+		return step, false // it reads the state of its own job
 	}
 	words := slices.DeleteFunc(slices.Clone(a.args), func(word string) bool {
 		return slices.Contains([]string{"-w", "--watch", "-f", "--follow"}, word) // not possible with --stale
 	})
-	return "Show the last known state: rc " + human.WholeCommand(words) + " --stale"
+	return suggest.RC("Show the last known state", append(words, "--stale")...), true
 }
 
 // errStaleFollow is the error for --stale together with --watch or --follow.

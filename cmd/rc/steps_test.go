@@ -1,11 +1,20 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"go/ast"
+	goparser "go/parser"
+	"go/token"
+	"go/types"
 	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -13,6 +22,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -33,7 +43,7 @@ func checkSteps(steps []failure.Step) error {
 }
 
 func checkArguments(args []string) error {
-	parser, err := newParser(&cli{}, "", io.Discard, io.Discard)
+	parser, err := newParser(&cli{}, args[0], io.Discard, io.Discard)
 	if err != nil {
 		return err
 	}
@@ -64,30 +74,112 @@ func checkPrintedSteps(output string) error {
 }
 
 func TestCommonErrorsHaveValidSteps(t *testing.T) {
-	check := func(verb string, err error) {
+	check := func(err error) {
 		t.Helper()
-		steps := (&app{verb: verb}).encodable(failure.Of(err)).Steps
+		steps := (&app{}).encodable(failure.Of(err)).Steps
 		if len(steps) == 0 || slices.ContainsFunc(steps, func(s failure.Step) bool { return s.Command == "" }) {
-			t.Errorf("rc %s, %v: got the steps %+v, want commands", verb, err, steps)
+			t.Errorf("%v: got the steps %+v, want commands", err, steps)
 		}
 		if err := checkSteps(steps); err != nil {
 			t.Error(err)
 		}
 	}
-	for _, code := range strings.Fields(`unknown_device device_not_found runtime_above_ceiling bad_selector no_matching_device
-		no_device_available device_busy queue_full hold_ended hold_waiting hold_full host_silent unknown_setting above_max
-		host_of_group feature_not_supported bundle_unsupported not_changeable unauthorized forbidden not_job_owner disk_full`) {
-		check("run", &client.APIError{Node: "c1", Code: code})
-	}
 	for _, code := range []string{wire.CodeOverloaded, wire.CodeNoLeader, wire.CodeNotReady, wire.CodeNotInCluster, wire.CodeHalted} {
-		check("run", &client.OutageError{Failures: []client.Failure{{Err: &client.APIError{Status: 503, Code: code}}}})
+		check(&client.OutageError{Failures: []client.Failure{{Err: &client.APIError{Status: 503, Code: code}}}})
 	}
-	check("run", &client.OutageError{Unknown: true})
-	check("run", failure.Busy("no GPU is free"))
+	check(&client.OutageError{Unknown: true})
+	check(failure.Forbidden("the job is not yours"))
 	for verb := range verbs(t) {
-		check(verb, &failure.Usage{Verb: verb})
-		if verb != "cp" {
-			check(verb, failure.NotFound("no such thing"))
+		check(&failure.Usage{Verb: verb})
+	}
+}
+
+// No test provokes every message of rc and the controllers, so this one finds their steps in the source.
+func TestStepsInTheSourceParse(t *testing.T) {
+	found := 0
+	for _, dir := range []string{"client", "cmd/rc", "controller", "fsm", "internal/text/steps"} {
+		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			for _, args := range stepsInSource(t, path) {
+				found++
+				if err := checkArguments(args); err != nil {
+					t.Errorf("%s: rc %q is invalid: %v", path, args, err)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
+	}
+	if found == 0 {
+		t.Error("found no steps")
+	}
+}
+
+// stepsInSource returns the arguments of each call of suggest.RC that lists them and names its verb.
+// It replaces an expression by 1, which rc accepts as a name, a number or an ID.
+func stepsInSource(t *testing.T, path string) (all [][]string) {
+	source, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Contains(source, []byte("suggest.RC(")) {
+		return nil
+	}
+	file, err := goparser.ParseFile(token.NewFileSet(), path, source, goparser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for node := range ast.Preorder(file) {
+		call, ok := node.(*ast.CallExpr)
+		if !ok || types.ExprString(call.Fun) != "suggest.RC" || call.Ellipsis.IsValid() {
+			continue
+		}
+		if _, namesVerb := call.Args[1].(*ast.BasicLit); !namesVerb {
+			continue
+		}
+		var args []string
+		for _, arg := range call.Args[1:] {
+			value := "1"
+			if literal, ok := arg.(*ast.BasicLit); ok {
+				value, _ = strconv.Unquote(literal.Value) // it is a string, because the file compiles
+			}
+			args = append(args, value)
+		}
+		all = append(all, args)
+	}
+	return all
+}
+
+func TestStepsRepeatTheScopeOfTheCommandLine(t *testing.T) {
+	s := scope{context: "my lab", as: "bob"}
+	rc := func(args ...string) suggest.Step { return suggest.RC("Do", args...) }
+	for want, step := range map[string]suggest.Step{
+		"rc kill --context 'my lab' --as bob j-1":                  rc("kill", "j-1"),
+		"rc cp --context 'my lab' --as bob --no-clobber a-1:out .": rc("cp", "--no-clobber", "a-1:out", "."),
+		"rc describe --context 'my lab' j-1":                       rc("describe", "j-1"),
+		"rc kill --context 'my lab' --mine":                        rc("kill", "--mine"),
+		"rc service show --context 'my lab' chat":                  rc("service", "show", "chat"),
+		"rc kill --context=home --as ann j-1":                      rc("kill", "--context=home", "--as", "ann", "j-1"),
+		"rc --context home jobs":                                   rc("--context", "home", "jobs"),
+		"rc run --context 'my lab' -- tool --context 8 j-1":        rc("run", "--", "tool", "--context", "8", "j-1"),
+		"rc --context 'my lab' sbatch job.sh":                      rc("sbatch", "job.sh"),
+		"rm rc && rc volume sync --context 'my lab' 'rc kill j-1'": suggest.Run("Do", "rm", "rc").And(rc("volume", "sync", "rc kill j-1")),
+	} {
+		before := step.String()
+		got := s.steps([]suggest.Step{step})
+		if got[0].Command() != want || step.String() != before {
+			t.Errorf("%s: got %s, want %s, and the original is now %s", before, got[0].Command(), want, step)
+		}
+		if err := checkSteps(failure.ForPrograms(got)); err != nil {
+			t.Error(err)
+		}
+	}
+	const want = "first run rc again --context 'my lab' --as bob --failed a-1, or see rc jobs"
+	if got := s.prose("first run rc again --failed a-1, or see rc jobs"); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -99,7 +100,7 @@ func (a *app) showEarlyCommand(early, command []string) {
 		text += fmt.Sprintf("; to give --%s a value, write --%[1]s=%s", f.Name, textfmt.ShellWord(early[0]))
 	}
 	if a.outcome != nil {
-		a.outcome.warn(human.Clean(text))
+		a.outcome.warn(suggest.Text(text))
 		return
 	}
 	a.logf("%s", text)

@@ -49,7 +49,7 @@ func (v *uiCmd) Run(a *app, c *client.Client) error {
 	if err := l.Serve(a.ctx, door); !a.interrupted() {
 		return err
 	}
-	return a.endInterrupted("the dashboard has stopped; jobs are not affected", "")
+	return a.endInterrupted("the dashboard has stopped; jobs are not affected")
 }
 
 // reportSignIn returns a function that prints the address for the next browser.

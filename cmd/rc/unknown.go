@@ -7,21 +7,35 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/foreign"
 )
 
-// parseError returns the message for a command line that the parser has rejected.
-func (a *app) parseError(err error) string {
+// parseError returns the error for a command line that the parser has rejected.
+func (a *app) parseError(err error) error {
+	if rest := a.unparsedWords(); rest != nil {
+		if m := a.otherCommand(rest); !m.IsZero() {
+			return failure.Misuse(m)
+		}
+	}
+	return &failure.Usage{Text: a.parseErrorText(err)}
+}
+
+// unparsedWords returns the arguments that the parser has left, or nil if they begin with a flag.
+func (a *app) unparsedWords() []string {
+	if rest := a.line.Path[len(a.line.Path)-1].Remainder(); len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
+		return rest
+	}
+	return nil
+}
+
+// parseErrorText explains a rejected command line for which rc cannot suggest another one.
+func (a *app) parseErrorText(err error) string {
 	if text := meansRcdInit(a.args); text != "" && a.verb == "init" {
 		return text
 	}
-	if rest := a.line.Path[len(a.line.Path)-1].Remainder(); len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
-		if text := a.otherCommand(rest); text != "" {
-			return text
-		}
-		if a.verb == "" || foreign.Command(a.verb, rest[0]) != "" {
-			return fmt.Sprintf("unknown command %q", rest[0]) + commandAdvice(a.verb, rest[0], a.line.Model.Node)
-		}
+	if rest := a.unparsedWords(); rest != nil && (a.verb == "" || foreign.Command(a.verb, rest[0]) != "") {
+		return fmt.Sprintf("unknown command %q", rest[0]) + commandAdvice(a.verb, rest[0], a.line.Model.Node)
 	}
 	if at := slices.IndexFunc(a.args, a.isUnknownFlag); at >= 0 {
 		if text := a.foreignFlag(a.args[at]); text != "" {

@@ -13,7 +13,7 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/volume"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -66,11 +66,11 @@ func (a *app) volumeSessionWithoutProject(flags volumeFlags) (*volume.Session, e
 		return nil, err
 	}
 	s.Cluster = a.cluster(owner)
-	s.Note = func(line string) { a.logf("%s", line) }
-	s.Warn = func(line string) {
-		a.logf("warning: %s", line)
+	s.Note = a.say
+	s.Warn = func(m suggest.Message) {
+		a.say(m.Within("warning: ", ""))
 		if a.outcome != nil {
-			a.outcome.warn(human.Clean(line))
+			a.outcome.warn(m)
 		}
 	}
 	s.Confirm = func(action string) error {
@@ -157,7 +157,7 @@ func (a *app) withResumeAdvice(err error) error {
 	_, explained := errors.AsType[*filecopy.RemoteError](err)
 	switch {
 	case a.interrupted():
-		return a.endInterrupted("interrupted", resume)
+		return a.endInterruptedWith("interrupted", suggest.Text(resume))
 	case begun && !explained:
 		return fmt.Errorf("%w. %s", err, resume)
 	}
@@ -186,13 +186,13 @@ func (v *volumeListCmd) Run(a *app) error {
 		return err
 	}
 	if len(rows) == 0 {
-		a.logf("this project has no volumes. " + textfmt.Step + "See: rc volume add --help")
+		a.say(suggest.Text("this project has no volumes").With(suggest.RC("See", "volume", "add", "--help")))
 	}
-	said := map[textfmt.Message]bool{"": true}
+	said := map[string]bool{"": true}
 	for _, row := range rows {
-		if !said[row.Message] {
-			said[row.Message] = true
-			a.logf("%s", row.Message)
+		if text := row.Message.String(); !said[text] {
+			said[text] = true
+			a.say(row.Message)
 		}
 	}
 	return nil
@@ -216,7 +216,7 @@ func (v *volumeClearCmd) Run(a *app) error {
 	summary, err := s.Clear(a.ctx, v.Paths, v.On)
 	if err != nil {
 		if summary != "" {
-			s.Note(summary)
+			a.logf("%s", summary)
 		}
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/volume"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // listAll implements rc volume list --all.
@@ -30,7 +30,7 @@ func (v *volumeListCmd) listAll(a *app) error {
 		return err
 	}
 	if len(rows) == 0 && !table.IsData(v.Output) {
-		a.logf("no host has volumes to list. " + textfmt.Step + "See: rc volume add --help")
+		a.say(suggest.Text("no host has volumes to list").With(suggest.RC("See", "volume", "add", "--help")))
 	}
 	for _, row := range rows {
 		if row.Message != "" {

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"slices"
 	"time"
 
 	"rcd/client"
@@ -11,7 +11,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -56,8 +56,8 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 		return a.stoppedWatching()
 	case err != nil && ctx.Err() != nil:
 		why := failure.Of(err)
-		return a.reportLate([]failure.Result{{Code: failure.CodeDeadline, Hint: why.Hint,
-			Message: fmt.Sprintf("could not list your jobs within %s: %s", model.FormatDuration(v.Timeout), why.Message)}})
+		return a.reportLate([]failure.Result{{Code: failure.CodeDeadline, Hint: why.Hint, Next: why.Next,
+			Message: why.Message.Within("could not list your jobs within "+model.FormatDuration(v.Timeout)+": ", "")}})
 	case err != nil:
 		return err
 	}
@@ -161,11 +161,10 @@ var finalCheckTimeout = time.Second // longer in tests
 // object for programs.
 func (a *app) reportLate(late []failure.Result) error {
 	all := late[0]
-	all.Next = failure.Marked(all.Hint)
-	all.Hint = textfmt.StepsInline(all.Hint)
 	for _, f := range late[1:] {
-		all.Next += failure.Marked(f.Hint)
-		all.Message, all.Hint = all.Message+"; "+f.Message, all.Hint+"; "+textfmt.StepsInline(f.Hint)
+		all.Message = suggest.Join("; ", all.Message, f.Message)
+		all.Next = slices.Concat(all.Hint.Steps, all.Next, f.Hint.Steps, f.Next)
+		all.Hint = suggest.Textf("%s; %s", all.Hint, f.Hint) // keeps the steps of each job together
 	}
 	if a.forPrograms {
 		late = []failure.Result{all}

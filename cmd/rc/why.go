@@ -5,11 +5,11 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/array"
-	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -40,11 +40,11 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 			last, notes = a.cluster(c).LastOutputOf(a.ctx, why.ID)
 		}
 	}
-	hint := ""
+	var hint suggest.Message
 	if mayHaveFailed := last.LastLine != "" || describe.IsArrayID(why.ID); mayHaveFailed && !a.stale && v.Node == "" && v.Output != table.FormatName {
-		hint = a.withScope(a.hints(c).AdviseCardByID(a.ctx, why.ID).String())
+		hint = a.scope().message(a.hints(c).AdviseCardByID(a.ctx, why.ID).Message())
 	}
-	return v.show(a.stdout, describe.AdvisedWhy{Hint: human.Clean(hint), Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
+	return v.show(a.stdout, describe.AdvisedWhy{Hint: hint.Line(), Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
 		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 		if last.LastLine != "" {
 			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nFull logs: rc logs %s\n", last.Text(why.ID), why.ID)
 		}
-		if hint != "" {
+		if !hint.IsZero() {
 			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", term.LayOut(a.stdout, hint))
 		}
 		if fetch != nil {

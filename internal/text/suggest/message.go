@@ -22,6 +22,14 @@ func Text(text string) Message { return Message{Text: text} }
 // Textf is like Text, with the arguments of fmt.Sprintf.
 func Textf(format string, args ...any) Message { return Text(fmt.Sprintf(format, args...)) }
 
+// Texts returns a message for each text.
+func Texts(texts []string) (messages []Message) {
+	for _, text := range texts {
+		messages = append(messages, Text(text))
+	}
+	return messages
+}
+
 // Steps returns a message without a text.
 func Steps(steps ...Step) Message { return Message{}.With(steps...) }
 
@@ -29,8 +37,7 @@ func Steps(steps ...Step) Message { return Message{}.With(steps...) }
 func (m Message) With(steps ...Step) Message {
 	m.Steps = slices.Clip(m.Steps)
 	for _, step := range steps {
-		same := func(other Step) bool { return other.String() == step.String() }
-		if step.Label != "" && !slices.ContainsFunc(m.Steps, same) {
+		if step.Label != "" && !slices.ContainsFunc(m.Steps, step.Equal) {
 			m.Steps = append(m.Steps, step)
 		}
 	}
@@ -61,8 +68,11 @@ func (m Message) IsZero() bool { return m.Text == "" && len(m.Steps) == 0 }
 // String returns the text as a sentence, followed by the steps on the same line. Unlike Line, it
 // does not escape hidden characters.
 func (m Message) String() string {
-	if m.Text == "" || len(m.Steps) == 0 {
+	switch {
+	case m.Text == "" || len(m.Steps) == 0:
 		return m.Text + inline(m.Steps)
+	case strings.HasSuffix(m.Text, ":"):
+		return m.Text + " " + inline(m.Steps)
 	}
 	return strings.TrimSuffix(m.Text, ".") + stepsAfterText(m.Steps)
 }

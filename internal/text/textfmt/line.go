@@ -14,8 +14,7 @@ func Hidden(r rune) bool {
 }
 
 // Line makes user-supplied text safe to display on one line. It escapes hidden characters, such as
-// \x1b or \u202e, and turns line breaks and tabs into spaces. Steps (see Step) stay on the same
-// line. Line is idempotent.
+// \x1b or \u202e, and turns line breaks and tabs into spaces. Line is idempotent.
 //
 // Use it where text is displayed, never where it is stored: JSON must keep the exact value, and the
 // result depends on the Unicode version.
@@ -30,7 +29,7 @@ func visible(text, keep string) string {
 		return text
 	}
 	var b strings.Builder
-	for _, r := range StepsInline(text) { // a byte that is not UTF-8 becomes U+FFFD
+	for _, r := range text { // a byte that is not UTF-8 becomes U+FFFD
 		switch {
 		case Hidden(r):
 			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))

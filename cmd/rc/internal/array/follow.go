@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -27,7 +28,7 @@ const linePace = 30 * time.Second
 type Follower struct {
 	Client *client.Client
 	Now    func() time.Time // the time of the cluster
-	Log    func(format string, args ...any)
+	Log    func(suggest.Message)
 	// Bar replaces the line of progress on a terminal, which can change its width. If it is nil, Log gets a
 	// line now and then.
 	Bar func(line func(cols int) string)
@@ -81,7 +82,7 @@ func (f *Follower) reportProgress(a *wire.Array) {
 		f.Bar(func(cols int) string { return bar(a, now.Sub(a.SubmittedAt), cols) })
 	} else if counts != f.counts && now.Sub(f.printed) >= linePace {
 		f.counts, f.printed = counts, now
-		f.Log("array %s: %s", a.ID, counts)
+		f.Log(suggest.Textf("array %s: %s", a.ID, counts))
 	}
 }
 
@@ -127,7 +128,7 @@ func (f *Follower) reportInheritedLimit(ctx context.Context, a *wire.Array) {
 	f.started = len(jobs) > 0 // otherwise, try again after the next change
 	if jobs = slices.DeleteFunc(jobs, func(j wire.Job) bool { return !j.LimitOfDevice }); len(jobs) > 0 {
 		j := slices.MinFunc(jobs, func(a, b wire.Job) int { return cmp.Compare(a.MaxRuntimeSeconds, b.MaxRuntimeSeconds) })
-		f.Log("job %s %s", j.ID, describe.Assignment(&j))
+		f.Log(suggest.Textf("job %s %s", j.ID, describe.Assignment(&j)))
 	}
 }
 
@@ -138,7 +139,8 @@ func (f *Follower) reportFailure(ctx context.Context, a *wire.Array) {
 	}
 	f.reported = true
 	if m := first(ctx, f.Client, a.ID, wire.ArrayFailed); m != nil {
-		f.Log("job %s: %s. "+textfmt.Step+"Logs: rc logs %s", human.WithNote(m.JobID, describe.MemberValues(a, m)), human.FirstOf(m.Message, m.State), m.JobID)
+		f.Log(suggest.Textf("job %s: %s", human.WithNote(m.JobID, describe.MemberValues(a, m)), human.FirstOf(m.Message, m.State)).
+			With(suggest.RC("Logs", "logs", m.JobID)))
 	}
 }
 
@@ -159,7 +161,7 @@ func (f *Follower) reportWait(ctx context.Context, a *wire.Array) {
 	if why := describe.WhyItWaits(view.Waiting.Reasons); why != f.why {
 		where, _ := describe.State(view)
 		f.why = why
-		f.Log("the next job of array %s is queued%s", a.ID, where)
+		f.Log(suggest.Textf("the next job of array %s is queued%s", a.ID, where))
 	}
 }
 
@@ -210,7 +212,7 @@ func Why(ctx context.Context, c *client.Client, node string, a *wire.Array, limi
 		m = first(ctx, c, a.ID, "") // it has changed meanwhile, or left the history
 	}
 	if m == nil {
-		return nil, failure.NotFound(fmt.Sprintf("no job of array %s could be read; see: rc describe %[1]s", a.ID))
+		return nil, failure.NotFound(fmt.Sprintf("no job of array %s could be read", a.ID), suggest.RC("Show the array", "describe", a.ID))
 	}
 	why, err := c.Why(ctx, node, m.JobID, limit)
 	if err != nil {
@@ -222,11 +224,11 @@ func Why(ctx context.Context, c *client.Client, node string, a *wire.Array, limi
 
 // Late describes an array that has not reached the requested state in time. a is nil if it could not be read.
 func Late(id string, a *wire.Array, timeout time.Duration) failure.Result {
-	late := failure.Result{ArrayID: id, Code: failure.CodeDeadline, Hint: fmt.Sprintf(textfmt.Step+"Keep waiting: rc wait %s"+textfmt.Step+"Stop: rc kill %[1]s", id),
-		Message: fmt.Sprintf("could not read array %s within %s", id, model.FormatDuration(timeout))}
+	late := failure.Result{ArrayID: id, Code: failure.CodeDeadline, Hint: suggest.Steps(suggest.RC("Keep waiting", "wait", id), suggest.RC("Stop", "kill", id)),
+		Message: suggest.Textf("could not read array %s within %s", id, model.FormatDuration(timeout))}
 	if a != nil {
 		late.State = string(a.State)
-		late.Message = fmt.Sprintf("array %s is still %s after %s: %s", id, a.State, model.FormatDuration(timeout), describe.ArrayCounts(a))
+		late.Message = suggest.Textf("array %s is still %s after %s: %s", id, a.State, model.FormatDuration(timeout), describe.ArrayCounts(a))
 	}
 	return late
 }

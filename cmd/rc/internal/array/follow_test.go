@@ -2,7 +2,6 @@ package array
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -17,7 +17,7 @@ func TestWithoutATerminalProgressIsAnOccasionalLineAfterAChange(t *testing.T) {
 	var lines []string
 	now := time.Unix(0, 0)
 	f := &Follower{Now: func() time.Time { return now }, printed: now,
-		Log: func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }}
+		Log: func(m suggest.Message) { lines = append(lines, m.String()) }}
 	for second := range 3600 { // a job ends each second, until one hangs
 		now = time.Unix(int64(second), 0)
 		ended := min(second, 70)
@@ -45,7 +45,7 @@ func TestTheShortestInheritedLimitIsReportedOnce(t *testing.T) {
 	}
 	defer c.Close()
 	var lines []string
-	f := &Follower{Client: c, Log: func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }}
+	f := &Follower{Client: c, Log: func(m suggest.Message) { lines = append(lines, m.String()) }}
 	for range 2 {
 		f.reportInheritedLimit(t.Context(), &wire.Array{ID: "a-1", Running: 3})
 	}

@@ -2,7 +2,6 @@ package array
 
 import (
 	"cmp"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,7 +11,7 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/internal/jobenv/script"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -100,9 +99,9 @@ type Unused struct{ Names []string }
 func (u *Unused) Refusal(setEnv func(name, value string) string) error {
 	name := u.Names[len(u.Names)-1] // a column of labels usually comes first
 	placeholder := "{" + name + "}"
-	return &failure.Usage{Text: fmt.Sprintf("jobs that differ only in %s would run the same command; add %s to the command, or read %s in your program. ",
-		strings.Join(u.Names, " and "), placeholder, model.EachEnv(name)) +
-		textfmt.Step + "If your program reads it, or to repeat the run, add: " + setEnv(variableFor(name), placeholder)}
+	return failure.Misuse(suggest.Textf("jobs that differ only in %s would run the same command; add %s to the command, or read %s in your program",
+		strings.Join(u.Names, " and "), placeholder, model.EachEnv(name)).
+		With(suggest.Advice("If your program reads it, or to repeat the run, add: " + setEnv(variableFor(name), placeholder))))
 }
 
 // variableFor returns the name of an environment variable that can be set to a parameter's values

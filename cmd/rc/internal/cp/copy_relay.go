@@ -28,7 +28,7 @@ func (c Copier) Relaying(run CopyFunc, to Remote) CopyFunc {
 			opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{DeviceID: to.Device, JobID: to.Job, Submitter: o.Submitter, Note: o.Note})
 			if err != nil {
 				// Replace the error code, which callers would attribute to the source host.
-				return &failure.State{Exit: failure.CodeOf(err), Code: "incomplete", Text: "cannot copy to the destination: " + failure.Text(err)}
+				return failure.Refusal(failure.CodeOf(err), "incomplete", failure.Message(err).Within("cannot copy to the destination: ", ""))
 			}
 			if err := push(opened); err != nil {
 				return opened.Explain(ctx, err)

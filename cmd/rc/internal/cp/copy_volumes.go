@@ -14,7 +14,7 @@ import (
 	jobs "rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -74,7 +74,7 @@ func mayMatch(pattern, name string) bool {
 
 // noteOmittedVolumes tells the user about volumes that a source such as JOB:. or JOB:*/log appears
 // to include, but does not.
-func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) {
+func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(suggest.Message)) {
 	for _, v := range job.Volumes {
 		passesOver := func(source string) bool {
 			name := projectPath(job, source)
@@ -86,11 +86,12 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 			return !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
 		}
 		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
-			advice := ". " + textfmt.Step + "Copy it: rc cp --no-clobber " + jobs.CopyArgument(job, v.Path) + " ."
+			omitted := suggest.Textf("volume %q is not included", v.Path)
 			if job.Array != "" { // omit the job ID, so that the members' notes can be merged
-				advice = "; name it as the source to copy it"
+				note(omitted.Within("", "; name it as the source to copy it"))
+			} else {
+				note(omitted.With(suggest.RC("Copy it", "cp", "--no-clobber", jobs.CopyArgument(job, v.Path), ".")))
 			}
-			note(fmt.Sprintf("volume %q is not included%s", v.Path, advice))
 		}
 	}
 }
@@ -102,8 +103,8 @@ func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, e
 	name := projectPath(job, o.To)
 	if v, found := job.Volumes.At(name); found {
 		if v.Mode == model.VolumeReadOnly {
-			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q is read-only in job %s. "+textfmt.Step+"Write to its host instead: rc cp %s %s",
-				v.Path, job.ID, sourceWords(o, sourcesOf(o)...), textfmt.ShellWord(host+":"+redirected(job, o.To)))}
+			return "", refuseCopy(suggest.Textf("volume %q is read-only in job %s", v.Path, job.ID).
+				With(copyStep("Write to its host instead", o, sourcesOf(o), host+":"+redirected(job, o.To))))
 		}
 		return redirected(job, o.To), nil
 	}
@@ -114,8 +115,9 @@ func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, e
 		}
 		for _, source := range sourcesOf(o) {
 			if hidden := partAt(source, below); hidden != "" && (!o.Push || exists(hidden)) {
-				return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q of job %s would hide the copy of %q; name the other files individually. "+textfmt.Step+"Copy into the volume, overwriting its files: rc cp %s %s",
-					v.Path, job.ID, hidden, sourceWords(o, hidden+"/"), jobs.CopyArgument(job, v.Path))}
+				return "", refuseCopy(
+					suggest.Textf("volume %q of job %s would hide the copy of %q; name the other files individually", v.Path, job.ID, hidden).
+						With(copyStep("Copy into the volume, overwriting its files", o, []string{hidden + "/"}, jobs.CopyArgument(job, v.Path))))
 			}
 		}
 	}
@@ -179,8 +181,8 @@ func (c Copier) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o client
 			if namesContents(o.To) {
 				destination += "/"
 			}
-			return &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is a symbolic link into volume %q. "+textfmt.Step+"Copy into the volume: rc cp %s %s",
-				link.Path, v.Path, sourceWords(o, sourcesOf(o)...), destination)}
+			return refuseCopy(suggest.Textf("%q is a symbolic link into volume %q", link.Path, v.Path).
+				With(copyStep("Copy into the volume", o, sourcesOf(o), destination)))
 		}
 	}
 	return nil
@@ -199,16 +201,18 @@ func partAt(source, below string) string {
 	return ""
 }
 
-// sourceWords returns sources of a copy as arguments of rc cp.
-func sourceWords(o client.CopyOptions, sources ...string) string {
-	var words []string
+func refuseCopy(m suggest.Message) error { return failure.Refusal(failure.ExitUsage, "usage", m) }
+
+// copyStep returns the step that copies sources of o to another destination.
+func copyStep(label string, o client.CopyOptions, sources []string, destination string) suggest.Step {
+	args := []string{"cp"}
 	for _, source := range sources {
 		if !o.Push {
 			source = o.DeviceID + o.JobID + ":" + source
 		}
-		words = append(words, textfmt.ShellWord(source))
+		args = append(args, source)
 	}
-	return strings.Join(words, " ")
+	return suggest.RC(label, append(args, destination)...)
 }
 
 // copyAt returns o, the options of a copy from or to a job. If the volume has left the job's host,

@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/filecopy"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -34,8 +35,8 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 	}
 	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
 	if len(members) == 0 {
-		return "", filecopy.Result{}, failure.WithSteps(failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files; see: rc describe %[1]s", id)),
-			"Show the array: rc describe "+id)
+		return "", filecopy.Result{}, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files", id),
+			suggest.RC("Show the array", "describe", id))
 	}
 	for _, m := range members {
 		if err := checkJobDirectory(filepath.Join(o.To, m.JobID)); err != nil {

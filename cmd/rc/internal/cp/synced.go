@@ -19,12 +19,15 @@ import (
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/bundle/unpack"
 	"rcd/internal/files/gitdir"
+	"rcd/internal/text/suggest"
 )
 
 // Copier copies files through a cluster.
 type Copier struct {
 	job.Cluster
 	Downloads *Downloads // for SendReceipts; if nil, no copy counts as a fetch
+	// Advise receives the notes that have next steps. If it is nil, the copy's Note receives them as text.
+	Advise func(suggest.Message)
 }
 
 // SyncPath is the special PATH in JOB:PATH that refers to the files uploaded with the job.
@@ -85,7 +88,9 @@ func (c Copier) FetchSynced(ctx context.Context, id, dir string, progress func(f
 	case err != nil:
 		return filecopy.Result{}, err
 	case job.Bundle == nil && job.Files:
-		return filecopy.Result{}, failure.NotFound(fmt.Sprintf("the files of job %s were copied to its host, and not stored in the cluster; copy their present state with: rc cp %[1]s:. NEW_DIR", job.ID))
+		return filecopy.Result{}, failure.NotFound(
+			fmt.Sprintf("the files of job %s were copied to its host, and not stored in the cluster", job.ID),
+			suggest.Template("Copy their present state", "cp", job.ID+":.", "NEW_DIR"))
 	case job.Bundle == nil:
 		return filecopy.Result{}, failure.NotFound(fmt.Sprintf("job %s was submitted without --sync; for a file with this name, write %[1]s:./%s", job.ID, SyncPath))
 	}
@@ -112,7 +117,7 @@ func (c Copier) FetchSynced(ctx context.Context, id, dir string, progress func(f
 	})
 	if errors.Is(err, client.ErrBundleLost) {
 		f := failure.Of(err)
-		err = &failure.State{Exit: failure.ExitNotFound, Code: f.Code, Text: f.Message}
+		err = failure.Refusal(failure.ExitNotFound, f.Code, f.Message)
 	}
 	return result, err
 }

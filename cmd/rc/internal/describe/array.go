@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -47,11 +48,11 @@ func ArrayText(a *wire.Array) string {
 }
 
 // ArrayStop describes an array after a request to stop it.
-func ArrayStop(a *wire.Array) string {
+func ArrayStop(a *wire.Array) suggest.Message {
 	if a.Ended() {
-		return fmt.Sprintf("stopped array %s: %s", a.ID, ArrayCounts(a))
+		return suggest.Textf("stopped array %s: %s", a.ID, ArrayCounts(a))
 	}
-	return fmt.Sprintf("stopping array %s: %s. "+textfmt.Step+"Wait for it: rc wait %[1]s", a.ID, ArrayCounts(a))
+	return suggest.Textf("stopping array %s: %s", a.ID, ArrayCounts(a)).With(suggest.RC("Wait for it", "wait", a.ID))
 }
 
 // ArrayRow returns the row that stands for an array in a table of jobs. members are those of its jobs that

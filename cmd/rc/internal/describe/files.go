@@ -7,6 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -27,7 +28,7 @@ type FileList struct {
 	Ignored int           `json:"ignored"`
 	Left    []mirror.Left `json:"left,omitempty"`
 	// Notes name the outputs of earlier jobs that --mirror sends or leaves out.
-	Notes []textfmt.Message `json:"notes,omitempty"`
+	Notes []suggest.Message `json:"notes,omitempty"`
 	// Packages is nil without --local-packages.
 	Packages *LocalPackages `json:"local_packages,omitempty"`
 	// Commit and Modified are as in wire.Bundle.
@@ -73,7 +74,7 @@ func (l *FileList) Print(w io.Writer, short bool) error {
 		_, _ = fmt.Fprintf(b, "%10s  %s\n", human.BytesText(f.Bytes), human.Clean(f.Path))
 	}
 	for _, line := range l.Notes {
-		_, _ = fmt.Fprintln(b, textfmt.StepsBelow(string(line)))
+		_, _ = fmt.Fprintln(b, line.Lines())
 	}
 	shown := len(l.Left)
 	if short {

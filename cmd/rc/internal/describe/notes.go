@@ -103,9 +103,6 @@ func ResultsAtEnd(job *wire.Job) string {
 	return "it has no results, because it wrote no file in " + human.WholeCommand(job.Results)
 }
 
-// FetchCommand returns the command that brings the results of a job.
-func FetchCommand(job *wire.Job) string { return "rc fetch " + job.ID }
-
 // maxArrayNotes limits the lines of ArrayNotes.
 const maxArrayNotes = 5
 

@@ -10,6 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/table"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -69,7 +70,7 @@ func TestAJobWithAClaimIsFirstAndNeedsNoHelpOfItsSubmitter(t *testing.T) {
 	}
 	own := wire.WaitReason{Devices: []wire.WaitDevice{{JobID: "j-1", Holder: "ann"}}}
 	view := &wire.JobView{Job: wire.Job{Submitter: "ann", Claim: rows[2].Claim}, Waiting: &wire.Waiting{Reasons: []wire.WaitReason{own}}}
-	hasAll(t, OwnHolder(view), "!rc kill")
+	hasAll(t, suggest.Steps(OwnHolder(view)...).String(), "!rc kill")
 }
 
 func TestAClaimedDeviceNeverLooksFree(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -98,15 +99,15 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 	return append(rows, servedRows(job, now)...)
 }
 
-// OneJobAdvice returns the commands to run if the paths given to rc VERB ID are really more IDs, or "".
-func OneJobAdvice(verb, id string, paths ...string) string {
-	commands := "rc " + verb + " " + id
+// OneJobAdvice returns what to run if the paths given to rc VERB ID are really more IDs.
+func OneJobAdvice(verb, id string, paths ...string) (advice suggest.Message, areIDs bool) {
+	step := suggest.RC("For several jobs", verb, id)
 	for _, name := range paths {
 		other := path.Base(name) // in a subdirectory, the path has a prefix
 		if !JobID.MatchString(other) && !IsArrayID(other) {
-			return ""
+			return suggest.Message{}, false
 		}
-		commands += " && rc " + verb + " " + other
+		step = step.And(suggest.RC("", verb, other))
 	}
-	return "rc " + verb + " takes one job, followed by paths. For several jobs: " + commands
+	return suggest.Text("rc " + verb + " takes one job, followed by paths").With(step), true
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -201,11 +202,11 @@ func (a packageAdvisor) requirementLines() (lines []requirementLine) {
 	return lines
 }
 
-// localPathAdvice returns the advice for a requirement whose absolute path the host lacks, or "".
-func (a packageAdvisor) localPathAdvice(output string) string {
+// localPathAdvice returns the advice for a requirement whose absolute path the host lacks, if any.
+func (a packageAdvisor) localPathAdvice(output string) suggest.Message {
 	missing := regexp.MustCompile(`(?im)^.*(?:not found|no such file|does not exist|not a valid editable|permission denied).*$`).FindAllString(output, -1)
 	if missing == nil {
-		return ""
+		return suggest.Message{}
 	}
 	isMissing := func(name string) bool {
 		return slices.ContainsFunc(missing, regexp.MustCompile(regexp.QuoteMeta(name)+`/?(?:['"\s#:\[]|$)`).MatchString)
@@ -217,7 +218,7 @@ func (a packageAdvisor) localPathAdvice(output string) string {
 		return isMissing(written) || (err == nil && isMissing(strings.ToValidUTF8(decoded, "?")))
 	})
 	if at < 0 {
-		return ""
+		return suggest.Message{}
 	}
 	l := lines[at]
 	advice := fmt.Sprintf("line %d of %s installs from a path that the host lacks: %.120q; replace it with a package name and version, or with a relative path in the project", l.number, l.file, l.text)
@@ -225,7 +226,8 @@ func (a packageAdvisor) localPathAdvice(output string) string {
 		advice += ". Your requirements have " + textfmt.Count(len(lines)-1, "more line") + " with an absolute path"
 	}
 	if strings.Contains(l.text, "@") {
-		advice += ". In a conda environment, pip freeze writes such lines; print the versions instead: pip list --format=freeze"
+		return suggest.Text(advice + ". In a conda environment, pip freeze writes such lines").
+			With(suggest.Run("Print the versions instead", "pip", "list", "--format=freeze"))
 	}
-	return advice
+	return suggest.Text(advice)
 }

@@ -40,7 +40,7 @@ func TestAMissingModuleIsTracedToItsGroupOrExtra(t *testing.T) {
 	} {
 		f := failed("python train.py", "ModuleNotFoundError: No module named '"+c.module+"'")
 		f.Job.Setup = c.setup
-		if got := m.diagnose(f).Advice; !strings.Contains(got, c.want) {
+		if got := m.diagnose(f).Advice.String(); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
@@ -65,7 +65,7 @@ func TestAFailedSetupIsTracedToItsFileAndLine(t *testing.T) {
 	} {
 		f := failed("python train.py", c.log)
 		f.Job.Setup, f.Job.SetupFailed = c.setup, true
-		if got := m.diagnose(f).Advice; !strings.Contains(got, c.want) {
+		if got := m.diagnose(f).Advice.String(); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

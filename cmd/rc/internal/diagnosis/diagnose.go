@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"rcd/cmd/rc/internal/local/python"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -83,8 +84,8 @@ const (
 // Diagnosis is the cause of a failure, with the details that its hint needs.
 type Diagnosis struct {
 	Cause      Cause
-	Advice     string // the complete hint
-	Path       string // the path to show in the hint
+	Advice     suggest.Message // the complete hint
+	Path       string          // the path to show in the hint
 	Volume     model.Volume
 	MountPoint string // for a new volume, in the notation of model.Volume.Path
 	Source     string // the local directory for that volume

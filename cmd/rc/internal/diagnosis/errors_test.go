@@ -154,7 +154,7 @@ func TestTheLogsOfRealProgramsGetTheirHints(t *testing.T) {
 func TestASetupIsNotBlamedForAnInstallationThatItRecoveredFrom(t *testing.T) {
 	f := failed("train", "ERROR: No matching distribution found for apex\nSuccessfully installed six-1.17\nsh: 3: make: not found\n")
 	f.Job.Setup, f.Job.SetupFailed = "pip install apex || true; pip install six; make", true
-	if got := (machine{files: []string{".rc.yaml"}}).diagnose(f).Advice; !strings.Contains(got, "edit setup") {
+	if got := (machine{files: []string{".rc.yaml"}}).diagnose(f).Advice.String(); !strings.Contains(got, "edit setup") {
 		t.Errorf("got %q, want only the place of the setup", got)
 	}
 }

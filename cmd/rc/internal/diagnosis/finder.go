@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfile"
 	"rcd/model"
 	"rcd/wire"
@@ -43,34 +44,34 @@ type Finder struct {
 	HasDefaults func(dir string) bool
 }
 
-// FailureHint returns a line that suggests what to do about jobs that have ended, or "". It
+// FailureHint suggests what to do about jobs that have ended, or returns the zero Message. It
 // examines at most searchedJobs jobs. It describes the first one that needs a different GPU, or
 // else the first one for which there is any hint.
-func (c Finder) FailureHint(ctx context.Context, jobs ...*wire.Job) string {
+func (c Finder) FailureHint(ctx context.Context, jobs ...*wire.Job) suggest.Message {
 	var all []*report
 	for _, j := range jobs[:min(len(jobs), searchedJobs)] {
 		r := c.read(ctx, j)
 		if advice := c.cardAdvice(ctx, r); advice != nil {
-			return withOldPackages(advice.String(), r)
+			return withOldPackages(advice.Message(), r)
 		}
 		all = append(all, r)
 	}
 	for _, r := range all {
-		if hint := c.hint(ctx, r); hint != "" {
+		if hint := c.hint(ctx, r); !hint.IsZero() {
 			return hint
 		}
 	}
-	return ""
+	return suggest.Message{}
 }
 
 // ArrayFailureHint is FailureHint for an array.
-func (c Finder) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
+func (c Finder) ArrayFailureHint(ctx context.Context, a *wire.Array) suggest.Message {
 	members := c.readMembers(ctx, a)
 	if len(members) == 0 {
-		return ""
+		return suggest.Message{}
 	}
 	if advice := c.arrayCardAdvice(ctx, a, members); advice != nil {
-		return withOldPackages(advice.String(), members[0])
+		return withOldPackages(advice.Message(), members[0])
 	}
 	return c.hint(ctx, members[0])
 }
@@ -158,17 +159,17 @@ func (c Finder) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
 }
 
 // hint adds the local facts to a report, and returns its hint. cardAdvice handles unsuitable GPUs.
-func (c Finder) hint(ctx context.Context, r *report) string {
-	if hint := withOldPackages("", r); hint != "" {
+func (c Finder) hint(ctx context.Context, r *report) suggest.Message {
+	if hint := withOldPackages(suggest.Message{}, r); !hint.IsZero() {
 		return hint
 	}
 	if hint := c.missingSourceHint(ctx, r.facts.Job); hint != "" {
-		return hint
+		return suggest.Text(hint)
 	}
 	f := r.facts
 	failed := f.Job.State == model.JobFailed.String()
 	if !failed && installedBy(f.Job.Command) == "" {
-		return ""
+		return suggest.Message{}
 	}
 	place := job.PlaceOf(r.job)
 	f.Root, f.Home = place.Dir, job.HomeFor(place.Dir)

@@ -11,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/model/selector"
@@ -42,36 +43,34 @@ type CardAdvice struct {
 	job *wire.Job // that has failed
 }
 
-// String returns one line with the command, or "" for nil.
-func (a *CardAdvice) String() string {
+// Message returns the problem with its solution, or the zero Message for nil.
+func (a *CardAdvice) Message() suggest.Message {
 	if a == nil {
-		return ""
+		return suggest.Message{}
 	}
-	var words []string
+	var flags []string
 	if a.VRAM != "" {
-		words = append(words, "--vram", a.VRAM)
+		flags = append(flags, "--vram", a.VRAM)
 	}
 	if a.Select != "" {
-		words = append(words, "--select", textfmt.ShellWord(a.Select))
+		flags = append(flags, "--select", a.Select)
 	}
 	if a.GPUs > 0 {
-		words = append(words, "--gpus", strconv.Itoa(a.GPUs))
+		flags = append(flags, "--gpus", strconv.Itoa(a.GPUs))
 	}
-	flags := strings.Join(words, " ")
 	switch {
 	case a.job.Service != "":
-		return fmt.Sprintf("%s; for %s, set the service with %s", a.Problem, a.Better, flags)
+		return suggest.Textf("%s; for %s, set the service with %s", a.Problem, a.Better, textfmt.ShellLine(flags))
 	case !a.Repeatable():
-		return fmt.Sprintf("%s; for %s, use rc run with %s", a.Problem, a.Better, flags)
+		return suggest.Textf("%s; for %s, use rc run with %s", a.Problem, a.Better, textfmt.ShellLine(flags))
 	case a.Resume:
-		flags += " --resume"
+		flags = append(flags, "--resume")
 	}
-	id := a.ID
-	if describe.IsArrayID(id) {
-		id = "--failed " + id
-	}
-	return fmt.Sprintf("%s. "+textfmt.Step+"Use %s: rc again %s %s", a.Problem, a.Better, id, flags)
+	return suggest.Text(a.Problem).With(againStep("Use "+a.Better, a.ID, flags...))
 }
+
+// String returns Message as one line.
+func (a *CardAdvice) String() string { return a.Message().String() }
 
 // Repeatable reports whether rc again needs no more than the fields of the advice.
 func (a *CardAdvice) Repeatable() bool {
@@ -143,7 +142,7 @@ func (c Finder) arrayCardAdvice(ctx context.Context, a *wire.Array, members []*r
 	}
 	advice := c.adviseCard(ctx, chosen, problem)
 	if advice != nil {
-		advice.ID, advice.Resume = a.ID, c.ResumeFlag(ctx, a.ID) != ""
+		advice.ID, advice.Resume = a.ID, c.CanResume(ctx, a.ID)
 	}
 	return advice
 }
@@ -153,7 +152,7 @@ func (c Finder) hasWork(ctx context.Context, j *wire.Job) bool {
 	if !describe.CanResume(j) || !job.HasRun(*j) {
 		return false
 	}
-	return j.Resume != "" || describe.StoresAtEnd(j) || c.WroteText(ctx, j) != ""
+	return j.Resume != "" || describe.StoresAtEnd(j) || !c.WroteText(ctx, j).IsZero()
 }
 
 // adviseCard returns the advice for an error of a job, without ID and Resume, or nil.

@@ -11,6 +11,7 @@ import (
 
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/jobenv/script"
+	"rcd/internal/text/suggest"
 )
 
 // This file blames a missing GPU on a job that set CUDA_VISIBLE_DEVICES itself. Research scripts
@@ -49,7 +50,7 @@ func (q *inquiry) hiddenGPU() Diagnosis {
 	if place == "" {
 		return Diagnosis{}
 	}
-	return Diagnosis{Cause: HiddenGPU, Advice: fmt.Sprintf("CUDA found no GPU, and %s sets %s; remove that setting, because rc sets the variable to the job's GPUs", place, visibleDevices)}
+	return Diagnosis{Cause: HiddenGPU, Advice: suggest.Textf("CUDA found no GPU, and %s sets %s; remove that setting, because rc sets the variable to the job's GPUs", place, visibleDevices)}
 }
 
 // findHidingAssignment returns where the job sets the variable, such as "line 3 of train.sh", or "".

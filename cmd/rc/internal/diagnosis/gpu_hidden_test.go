@@ -37,8 +37,8 @@ func TestAScriptThatHidesTheGPUIsBlamedOnlyIfCUDAFoundNone(t *testing.T) {
 		f := failed(c.command, c.log)
 		f.Job.Cards = []wire.Card{{Count: 1}}
 		m := machine{texts: map[string]string{"run.sh": c.shell, "train.py": c.python}}
-		if d := m.diagnose(f); (d.Cause == HiddenGPU) != (c.want != "") || !strings.Contains(d.Advice, c.want) {
-			t.Errorf("%s: got %q with %q, want %q", c.name, d.Cause, d.Advice, c.want)
+		if d := m.diagnose(f); (d.Cause == HiddenGPU) != (c.want != "") || !strings.Contains(d.Advice.String(), c.want) {
+			t.Errorf("%s: got %q with %q, want %q", c.name, d.Cause, d.Advice.String(), c.want)
 		}
 		f.Job.Cards = nil
 		if m.diagnose(f).Cause == HiddenGPU {

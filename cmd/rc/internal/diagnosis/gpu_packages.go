@@ -7,7 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/realpath"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -28,25 +28,24 @@ func mayHaveOldPackages(f Facts) bool {
 
 // withOldPackages adds advice about the local PyTorch to a hint, which may be empty. It returns the
 // hint unchanged unless mayHaveOldPackages is true.
-func withOldPackages(hint string, r *report) string {
+func withOldPackages(hint suggest.Message, r *report) suggest.Message {
 	if !mayHaveOldPackages(r.facts) {
 		return hint
 	}
-	cause := "the job got your local PyTorch, which may be too old for its GPU. "
-	if hint != "" {
-		cause = hint + textfmt.Step + "The job got your local PyTorch, which may be too old for its GPU"
+	const cause = "the job got your local PyTorch, which may be too old for its GPU"
+	if hint.IsZero() {
+		hint = suggest.Text(cause)
+	} else {
+		hint = hint.With(suggest.Advice(capitalized(cause)))
 	}
-	cause += textfmt.Step + "Upgrade it locally, and submit the job again"
+	hint = hint.With(suggest.Advice("Upgrade it locally, and submit the job again"))
 	dir := job.SyncedDir(r.job)
 	if dir == "" || !(&CardAdvice{job: r.job}).Repeatable() {
-		return cause + textfmt.Step + "Or submit with --no-local-packages"
-	}
-	id := r.job.ID
-	if r.facts.Array != nil {
-		id = "--failed " + r.facts.Array.ID
+		return hint.With(suggest.Advice("Or submit with --no-local-packages"))
 	}
 	if dir == realpath.Of(".") {
 		dir = "."
 	}
-	return cause + textfmt.Step + "Or use only the setup: rc again " + id + " --sync " + textfmt.ShellWord(filepath.ToSlash(dir)) + " --no-local-packages"
+	id := subjectID(r.job, r.facts.Array)
+	return hint.With(againStep("Or use only the setup", id, "--sync", filepath.ToSlash(dir), "--no-local-packages"))
 }

@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/internal/files/worktree"
 	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -78,26 +79,31 @@ func (a packageAdvisor) keyStep() string {
 }
 
 // withSteps returns a problem and its solutions: keyStep if it applies, and then step.
-func (a packageAdvisor) withSteps(problem, step string) string {
+func (a packageAdvisor) withSteps(problem, step string) suggest.Message {
 	if key := a.keyStep(); key != "" {
-		return problem + ". " + textfmt.Steps(key, "Or "+step)
+		return withAdvice(problem, key, "Or "+step)
 	}
-	return problem + ". " + textfmt.Step + capitalized(step)
+	return withAdvice(problem, capitalized(step))
+}
+
+// withAdvice returns a problem with steps that have no command.
+func withAdvice(problem string, advice ...string) suggest.Message {
+	return suggest.Text(problem).With(suggest.AdviceList(advice...)...)
 }
 
 func capitalized(step string) string { return strings.ToUpper(step[:1]) + step[1:] }
 
 // forIndexPackage returns the advice for a missing module whose local package is from an index.
-func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) string {
+func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) suggest.Message {
 	if p.Conda {
-		return problem + ". " + textfmt.Steps("Conda installed your "+p.Name+", so rc does not install it",
+		return withAdvice(problem, "Conda installed your "+p.Name+", so rc does not install it",
 			"If "+a.setupName()+" runs conda, add the package to environment.yml", "Otherwise, check its name on PyPI, and add it to "+a.setupName())
 	}
 	if a.leftOut(p.Name) != "" {
 		return a.forLeftOut(problem, p)
 	}
 	if a.local.GotLocalPackages {
-		return problem + ". " + textfmt.Steps(
+		return withAdvice(problem,
 			"If you installed "+p.Name+" after submitting, use rc run again",
 			"Otherwise, "+a.declare(p.Name))
 	}
@@ -111,30 +117,30 @@ func (a packageAdvisor) forIndexPackage(problem string, p python.LocalPackage) s
 	}
 	advice := a.withSteps(problem, step)
 	if a.plan().OtherIndex {
-		advice += textfmt.Steps(python.PrivateIndexAdvice)
+		advice = advice.With(python.PrivateIndexAdvice...)
 	}
 	return advice
 }
 
 // forLeftOut explains why rc does not install a package. It suggests no command that would ask the
 // index for a dependency, which may be private.
-func (a packageAdvisor) forLeftOut(problem string, p python.LocalPackage) string {
-	cause := problem + ". " + textfmt.Steps("Your local "+p.Name+" "+a.leftOut(p.Name))
+func (a packageAdvisor) forLeftOut(problem string, p python.LocalPackage) suggest.Message {
+	cause := "Your local " + p.Name + " " + a.leftOut(p.Name)
 	if p.Editable {
-		return cause + textfmt.Steps(capitalized(a.installDirectory(p.Dir))+" --no-deps", python.DependenciesAdvice)
+		return withAdvice(problem, cause, capitalized(a.installDirectory(p.Dir))+" --no-deps", python.DependenciesAdvice)
 	}
-	return cause + textfmt.Steps("Install it and its dependencies from their sources in "+a.setupName())
+	return withAdvice(problem, cause, "Install it and its dependencies from their sources in "+a.setupName())
 }
 
 // forLibrary returns the advice for a missing module whose local package is from a path, URL or
 // repository. It never suggests the package's name, which on an index may belong to a stranger.
-func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) string {
+func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) suggest.Message {
 	if p.Dir == "" {
-		return problem + ". " + textfmt.Steps("Your "+p.Name+" is from a file or URL, or is a private build") + textfmt.Steps(p.Steps...)
+		return withAdvice(problem, "Your "+p.Name+" is from a file or URL, or is a private build").With(suggest.AdviceList(p.Steps...)...)
 	}
 	inProject, err := filepath.Rel(a.top, p.Dir)
 	if err != nil || !filepath.IsLocal(inProject) {
-		return problem + ". " + textfmt.Steps(
+		return withAdvice(problem,
 			fmt.Sprintf("You installed %s from %q, which is not uploaded", p.Name, p.Dir),
 			"Move it into the project, and install it from there with pip install -e")
 	}
@@ -142,18 +148,18 @@ func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) string
 	switch {
 	case p.Path == "":
 		line := "!" + worktree.Pattern(filepath.ToSlash(inProject)+"/")
-		return problem + ". " + textfmt.Steps("Its directory is ignored; add this line to .rcignore: "+line, "Then "+install)
+		return withAdvice(problem, "Its directory is ignored; add this line to .rcignore: "+line, "Then "+install)
 	case p.Editable && a.leftOut(p.Name) != "":
 		return a.forLeftOut(problem, p)
 	case p.Editable:
 		return a.withSteps(problem, install)
 	}
-	return problem + ". " + textfmt.Steps("It is your own package", capitalized(install))
+	return withAdvice(problem, "It is your own package", capitalized(install))
 }
 
 // forOwnCopies returns the advice for a build that the host failed because its setup does not
-// install the user's own copies, or "". Only this machine knows where they are from.
-func (a packageAdvisor) forOwnCopies(log string) string {
+// install the user's own copies, if any. Only this machine knows where they are from.
+func (a packageAdvisor) forOwnCopies(log string) suggest.Message {
 	var names, steps []string
 	for _, p := range a.plan().Installed {
 		if p.Direct && strings.Contains(log, packagelist.NotOwnCopy+p.Name+",") {
@@ -161,9 +167,9 @@ func (a packageAdvisor) forOwnCopies(log string) string {
 		}
 	}
 	if names == nil {
-		return ""
+		return suggest.Message{}
 	}
-	return "the job needs your own copy of " + strings.Join(names, ", ") + ". " + textfmt.Steps(steps...)
+	return withAdvice("the job needs your own copy of "+strings.Join(names, ", "), steps...)
 }
 
 // installDirectory returns the step that makes the setup install a directory of the project.
@@ -176,8 +182,8 @@ func (a packageAdvisor) installDirectory(dir string) string {
 	return a.addToSetup("-e " + textfmt.ShellWord(relative))
 }
 
-// forDirectory returns the steps for a module that a subdirectory of the project may provide, or "".
-func (a packageAdvisor) forDirectory(module string) string {
+// forDirectory returns the steps for a module that a subdirectory of the project may provide, or nil.
+func (a packageAdvisor) forDirectory(module string) []suggest.Step {
 	importDir := ""
 	for _, name := range a.module(module).Paths {
 		full := filepath.Join(a.top, name)
@@ -189,7 +195,7 @@ func (a packageAdvisor) forDirectory(module string) string {
 		for _, dir := range candidates {
 			isInstallable := a.local.file(filepath.Join(dir, "pyproject.toml")).Exists || a.local.file(filepath.Join(dir, "setup.py")).Exists
 			if isInstallable && dir != a.dir {
-				return textfmt.Steps("It is part of your project", capitalized(a.installDirectory(dir)))
+				return suggest.AdviceList("It is part of your project", capitalized(a.installDirectory(dir)))
 			}
 		}
 		// Skip single files: one such as tools/wandb.py often wraps the missing package instead of
@@ -199,10 +205,10 @@ func (a packageAdvisor) forDirectory(module string) string {
 		}
 	}
 	if importDir == "" || a.ownSource(module) != "" || python.DistributionOf(module) != "" {
-		return ""
+		return nil
 	}
 	parent, _ := filepath.Rel(a.dir, filepath.Join(a.top, path.Dir(importDir))) // both are absolute
-	return textfmt.Steps(
+	return suggest.AdviceList(
 		fmt.Sprintf("If it is %q, add --env PYTHONPATH=%s", importDir, a.pathTo(parent)),
 		"If it is a published package, "+a.declare(module))
 }
@@ -217,31 +223,31 @@ var (
 	installedFrame = regexp.MustCompile(`/site-packages/(\w+)`)
 )
 
-// forChangedPackage returns the advice for an import or attribute error in a package, or "".
-func (a packageAdvisor) forChangedPackage(output string) string {
+// forChangedPackage returns the advice for an import or attribute error in a package, if any.
+func (a packageAdvisor) forChangedPackage(output string) suggest.Message {
 	if m := changedModule.FindStringSubmatch(output); m != nil {
 		return a.forOtherVersion(m[1])
 	}
 	// An object without an attribute is usually the program's own mistake.
 	if !changedAPI.MatchString(output) || strings.Contains(output, "object has no attribute") {
-		return ""
+		return suggest.Message{}
 	}
 	frame := lastFrame.FindStringSubmatch(strings.Join(plainLines(a.local.Log), "\n"))
 	if frame == nil {
-		return ""
+		return suggest.Message{}
 	}
 	if m := installedFrame.FindStringSubmatch(frame[1]); m != nil {
 		return a.forOtherVersion(m[1])
 	}
-	return ""
+	return suggest.Message{}
 }
 
 // forOtherVersion suggests the local-packages option if the job's version of a module may differ
-// from the local one, and the option would fix that. Otherwise it returns "".
-func (a packageAdvisor) forOtherVersion(module string) string {
+// from the local one, and the option would fix that. Otherwise it returns the zero Message.
+func (a packageAdvisor) forOtherVersion(module string) suggest.Message {
 	p, found := a.provider(module)
 	if !found || a.keyStep() == "" || a.leftOut(p.Name) != "" || p.Pinned {
-		return ""
+		return suggest.Message{}
 	}
 	problem := "the job's " + p.Name + " may differ from your local one"
 	if p.Direct {

@@ -11,7 +11,7 @@ import (
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/internal/files/worktree"
 	"rcd/internal/jobenv/packagelist"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -81,7 +81,7 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 		if c.compareOnly {
 			m.plan.CompareOnly, m.plan.OtherIndex = "the setup chooses an index", true
 		}
-		got := textfmt.StepsInline(m.diagnose(f).Advice)
+		got := m.diagnose(f).Advice.String()
 		if !strings.Contains(got, c.want) || (c.want == "" && got != "") || (c.never != "" && strings.Contains(got, c.never)) {
 			t.Errorf("%+v: got %q", c, got)
 		}
@@ -95,7 +95,7 @@ func TestARefusedBuildGetsTheLineThatInstallsTheOwnCopy(t *testing.T) {
 	} {
 		f := failed("python t.py", "No solution found\nrc: "+message)
 		f.Job.Setup, f.Job.SetupFailed = "uv pip install -r requirements.txt", true
-		if got := textfmt.StepsInline(withEnvironment().diagnose(f).Advice); got != want {
+		if got := withEnvironment().diagnose(f).Advice.String(); got != want {
 			t.Errorf("%s: got %q, want %q", message, got, want)
 		}
 	}
@@ -118,7 +118,7 @@ func TestPackageAdviceFindsALibraryInTheProject(t *testing.T) {
 		m.modules = map[string]Module{"mylib": {Paths: pathsOf(tree, "mylib")}}
 		f := failed("python t.py", noModule+"'mylib'")
 		f.Job.Setup = "pip install six"
-		if got := m.diagnose(f).Advice; !strings.Contains(got, want) {
+		if got := m.diagnose(f).Advice.String(); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", files, got, want)
 		}
 	}
@@ -168,7 +168,7 @@ func TestAnOldLocalPyTorchIsBlamedForANewGPU(t *testing.T) {
 	} {
 		f := failed("train", c.output)
 		f.GotLocalPackages, f.Job.Cards = c.got, []wire.Card{{ComputeCap: c.capability}}
-		hint := withOldPackages("", &report{job: f.Job, facts: f})
+		hint := withOldPackages(suggest.Message{}, &report{job: f.Job, facts: f}).String()
 		if strings.Contains(hint, "--no-local-packages") != c.want {
 			t.Errorf("%+v: got %q", c, hint)
 		}
@@ -179,7 +179,7 @@ func TestAPackageFromPipIsNotRequestedFromConda(t *testing.T) {
 	m, f := withEnvironment(), failed("python t.py", noModule+"'ruamel'")
 	m.plan.CompareOnly = "setup uses conda"
 	f.Job.Setup = "rm -r \"$RC_ENV\"\nconda env create -p \"$RC_ENV\" -f environment.yml"
-	if got := m.diagnose(f).Advice; !strings.HasSuffix(got, ": pip install ruamel-yaml tqdm") {
+	if got := m.diagnose(f).Advice.String(); !strings.HasSuffix(got, ": pip install ruamel-yaml tqdm") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -17,8 +17,6 @@ func plainLines(log string) (lines []string) {
 		line = strings.TrimRight(line, " \r\n")
 		line = line[strings.LastIndexByte(line, '\r')+1:]
 		line = patterns().escape.ReplaceAllString(line[:min(len(line), lineBytes)], "")
-		// Remove NULs, so that a log line quoted in a hint cannot forge a textfmt.Step marker.
-		line = strings.ReplaceAll(line, "\x00", "")
 		lines = append(lines, strings.TrimRight(line, " "))
 	}
 	return lines

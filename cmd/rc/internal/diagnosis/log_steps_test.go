@@ -3,14 +3,22 @@ package diagnosis
 import (
 	"strings"
 	"testing"
-
-	"rcd/internal/text/textfmt"
 )
 
-func TestALogCannotContainAStep(t *testing.T) {
-	for _, marker := range []string{textfmt.Step, textfmt.Step[:1] + "\x1b[0m" + textfmt.Step[1:]} {
-		if got := plainLines("Error: x" + marker + "Fix: rc kill j-1"); strings.Contains(got[0], textfmt.Step) {
-			t.Errorf("got %q, want no marker", got)
-		}
+func TestALogCannotForgeACommand(t *testing.T) {
+	const forged = ". Fix: rc kill j-1"
+	f := failed("python train.py", "ModuleNotFoundError: No module named 'yaml'"+forged+"\n")
+	f.Job.Setup = "pip install torch"
+	hint := machine{}.diagnose(f).Advice
+	if !strings.Contains(hint.Text, `"yaml"`) || len(hint.Steps) > 0 {
+		t.Errorf("got %+v, want a hint about yaml without steps", hint)
+	}
+
+	// This hint quotes text that the log and a requirements file agree on.
+	f = failed("python train.py", "ERROR: No such file or directory: '/opt/x'"+forged+"\n")
+	f.Job.Setup, f.Job.SetupFailed = "pip install -r requirements.txt", true
+	hint = machine{texts: map[string]string{"requirements.txt": "/opt/x #" + forged}}.diagnose(f).Advice
+	if !strings.Contains(hint.Text, forged) || len(hint.Steps) > 0 {
+		t.Errorf("got %+v, want %q only in the text", hint, forged)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"rcd/internal/disk/nospace"
 	"rcd/internal/jobenv/packagelist"
 	"rcd/internal/jobenv/script"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -31,7 +32,7 @@ func (q *inquiry) packages() Diagnosis {
 	if !installed && j.State != model.JobFailed.String() {
 		return Diagnosis{}
 	}
-	if advice := q.newPackageAdvisor().advise(strings.Join(q.errors, "\n")); advice != "" {
+	if advice := q.newPackageAdvisor().advise(strings.Join(q.errors, "\n")); !advice.IsZero() {
 		return Diagnosis{Cause: Packages, Advice: advice}
 	}
 	return Diagnosis{}
@@ -166,8 +167,8 @@ func (a packageAdvisor) subproject() string {
 	return ""
 }
 
-// advise returns the advice for the end of the job's output, or "".
-func (a packageAdvisor) advise(output string) string {
+// advise returns the advice for the end of the job's output, if any.
+func (a packageAdvisor) advise(output string) suggest.Message {
 	module := ""
 	if all := regexp.MustCompile(`(?m)(?:Error|python[\d.]*)\S*: .*?No module named '?(\w[\w.]*)`).FindAllStringSubmatch(output, -1); all != nil {
 		module = all[len(all)-1][1]
@@ -176,7 +177,7 @@ func (a packageAdvisor) advise(output string) string {
 		return a.afterFailedSetup(output, module)
 	}
 	if a.job.State == model.JobSucceeded.String() {
-		return "packages that a job installs last only for that job; to keep them, " + a.declare(installedBy(a.job.Command))
+		return suggest.Text("packages that a job installs last only for that job; to keep them, " + a.declare(installedBy(a.job.Command)))
 	}
 	if module == "" {
 		return a.forChangedPackage(output)
@@ -197,7 +198,7 @@ func (a packageAdvisor) ownSource(module string) string {
 
 // forModule returns the advice for a missing module. It rules out the user's own code first, because
 // a published package with the same name would be someone else's.
-func (a packageAdvisor) forModule(module string) string {
+func (a packageAdvisor) forModule(module string) suggest.Message {
 	missing := fmt.Sprintf("the job's environment has no module %q", module)
 	problem := missing + "; "
 	parent, _, isSubmodule := strings.Cut(module, ".")
@@ -205,7 +206,7 @@ func (a packageAdvisor) forModule(module string) string {
 	// Python found the parent module, so the job probably has another version of its package. That
 	// does not follow for a namespace such as google, which several packages share.
 	if isSubmodule && len(a.module(parent).Packages) == 1 {
-		if advice := a.forOtherVersion(parent); advice != "" {
+		if advice := a.forOtherVersion(parent); !advice.IsZero() {
 			return advice
 		}
 		isInstalled = isInstalled && p.Direct
@@ -214,39 +215,39 @@ func (a packageAdvisor) forModule(module string) string {
 		return a.forLibrary(missing, p)
 	}
 	if !isInstalled && !isSubmodule {
-		if steps := a.forDirectory(module); steps != "" {
-			return missing + ". " + steps
+		if steps := a.forDirectory(module); steps != nil {
+			return suggest.Text(missing).With(steps...)
 		}
 	}
 	if source := a.ownSource(parent); source != "" && !isInstalled {
-		return problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source)
+		return suggest.Text(problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source))
 	}
 	if dir := a.subproject(); dir != "" {
 		step := "submit from that directory"
 		if !a.has(path.Join(dir, ".rc.yaml")) {
 			step = "run rc init in that directory and submit from there"
 		}
-		return problem + fmt.Sprintf("%q declares its own dependencies, so %s", dir, step)
+		return suggest.Text(problem + fmt.Sprintf("%q declares its own dependencies, so %s", dir, step))
 	}
 	if advice := a.optionalAdvice(module); advice != "" {
-		return problem + advice
+		return suggest.Text(problem + advice)
 	}
 	if list := a.unusedList(); list != "" {
-		return problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list)
+		return suggest.Text(problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list))
 	}
 	if isInstalled {
 		return a.forIndexPackage(missing, p)
 	}
 	if isSubmodule && python.DistributionOf(module) == "" {
-		return problem + "check the version and extras of " + parent + " that " + a.setupName() + " installs"
+		return suggest.Text(problem + "check the version and extras of " + parent + " that " + a.setupName() + " installs")
 	}
 	if a.local.GotLocalPackages && a.plan().Environment != "" {
-		return missing + ". " + textfmt.Steps("Your local environment lacks it too", "A local pip install is enough: the next rc run gets the package")
+		return withAdvice(missing, "Your local environment lacks it too", "A local pip install is enough: the next rc run gets the package")
 	}
 	if name := python.DistributionOf(module); name != "" {
-		return problem + a.declare(textfmt.ShellWord(name))
+		return suggest.Text(problem + a.declare(textfmt.ShellWord(name)))
 	}
-	return problem + "if its package has the same name, " + a.declare(module)
+	return suggest.Text(problem + "if its package has the same name, " + a.declare(module))
 }
 
 // pathTo returns the path from the job's working directory to a directory of the project.
@@ -255,59 +256,59 @@ func (a packageAdvisor) pathTo(name string) string {
 	return textfmt.ShellWord(filepath.ToSlash(relative))
 }
 
-// spaceAdvice returns the advice for an environment that did not fit on its host, or "".
-func (a packageAdvisor) spaceAdvice(output string) string {
+// spaceAdvice returns the advice for an environment that did not fit on its host, if any.
+func (a packageAdvisor) spaceAdvice(output string) suggest.Message {
 	host := a.job.Host()
 	switch nospace.In(output) {
 	case nospace.Quota:
-		return "the environment exceeds your disk quota on " + host + ". " +
-			textfmt.Steps("Delete files there, or ask an operator to raise the quota", "List your volumes: rc volume list")
+		return suggest.Textf("the environment exceeds your disk quota on %s", host).With(
+			suggest.Advice("Delete files there, or ask an operator to raise the quota"), suggest.RC("List your volumes", "volume", "list"))
 	case nospace.Disk:
-		return "the environment does not fit on " + host + "'s disk. " +
-			textfmt.Steps("Free some space, or use another host", "See what uses the disk: rc describe "+host)
+		return suggest.Textf("the environment does not fit on %s's disk", host).With(
+			suggest.Advice("Free some space, or use another host"), suggest.RC("See what uses the disk", "describe", host))
 	}
-	return ""
+	return suggest.Message{}
 }
 
-func (a packageAdvisor) afterFailedSetup(output, module string) string {
+func (a packageAdvisor) afterFailedSetup(output, module string) suggest.Message {
 	// Check this first, because a full disk can also cause the errors below.
-	if advice := a.spaceAdvice(output); advice != "" {
+	if advice := a.spaceAdvice(output); !advice.IsZero() {
 		return advice
 	}
 	// The host has explained these failures. The advice below, to unpin a package, could install a stranger's.
 	if log := a.local.Log; strings.Contains(log, packagelist.NotOwnCopy) || strings.Contains(log, packagelist.NotLocalVersion) {
 		return a.forOwnCopies(log)
 	}
-	if advice := a.localPathAdvice(output); advice != "" {
+	if advice := a.localPathAdvice(output); !advice.IsZero() {
 		return advice
 	}
 	says := func(pattern string) bool { return regexp.MustCompile(pattern).MatchString(output) }
 	lock := pylockName.FindString(a.commands)
 	switch {
 	case lock != "" && says(`wheel for the current platform|incompatible with the .pylock`):
-		return lock + " does not cover this host's platform or Python version; regenerate it for all platforms with uv pip compile --universal, or write its Python version to .python-version"
+		return suggest.Text(lock + " does not cover this host's platform or Python version; regenerate it for all platforms with uv pip compile --universal, or write its Python version to .python-version")
 	case module == "distutils", says(`(?i)requires a different python|current Python version|Python\s+(ABI|version|implementation)\s+tag|ImpImporter`):
-		return "a package does not support this Python version; change the package's version, or write a Python version that it supports to .python-version"
+		return suggest.Text("a package does not support this Python version; change the package's version, or write a Python version that it supports to .python-version")
 	case module != "" && says(`(?i)failed to build|to build (wheel|editable)|egg_info|build backend returned an error|metadata-generation-failed`):
 		name, _, _ := strings.Cut(module, ".")
 		p, _ := a.provider(name)
 		if p.Direct {
-			return "a package needs your local " + p.Name + " to build. " + textfmt.Steps(
+			return withAdvice("a package needs your local "+p.Name+" to build",
 				"In "+a.setupName()+", add --no-build-isolation to the failed command",
 				"Before that command, install setuptools, wheel and your copy of "+p.Name)
 		}
-		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
+		return suggest.Textf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
 			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(p.Name, python.DistributionOf(name), name)))
 	// After its last retry, pip reports an unreachable index as a package without versions.
 	case says(`(?s)Retry\(total=0,.*from versions: none`), says(`error sending request for url.*\s*(.*(?i:cause|─▶|hint|help).*\s*)*(rc: .*\s*)*$`):
-		return "the host could not connect to a package server; check the index URL, or ask an administrator about the host's network, proxy and certificates"
+		return suggest.Text("the host could not connect to a package server; check the index URL, or ask an administrator about the host's network, proxy and certificates")
 	case says(`No solution found|No matching distribution|ResolutionImpossible`):
 		list := regexp.MustCompile(`[\w./-]*requirements[\w./-]*\.txt`).FindString(a.commands)
-		return "the requirements cannot be resolved; correct or unpin the package that the installer names, in " + cmp.Or(list, "your dependencies or "+a.setupName())
+		return suggest.Text("the requirements cannot be resolved; correct or unpin the package that the installer names, in " + cmp.Or(list, "your dependencies or "+a.setupName()))
 	case says(`No interpreter found for Python.*\s*(\S*hint.*\s*)*(rc: .*\s*)*$`): // not the attempt before a fallback
-		return "this host lacks the required Python version; ask an operator to install it, or change .python-version, which may be in a parent directory"
+		return suggest.Text("this host lacks the required Python version; ask an operator to install it, or change .python-version, which may be in a parent directory")
 	case a.has(".rc.yaml"):
-		return "to change the commands that failed, edit setup in .rc.yaml"
+		return suggest.Text("to change the commands that failed, edit setup in .rc.yaml")
 	}
-	return ""
+	return suggest.Message{}
 }

@@ -55,7 +55,7 @@ func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 		if c.output == "" {
 			f.Job.State = model.JobSucceeded.String()
 		}
-		if got := m.diagnose(f).Advice; !strings.Contains(got, c.want) || (c.want == "" && got != "") {
+		if got := m.diagnose(f).Advice.String(); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
@@ -73,7 +73,7 @@ func TestPackageAdviceFindsANestedProject(t *testing.T) {
 	} {
 		f := failed("python "+c.script, "ModuleNotFoundError: No module named 'six'")
 		f.Job.Setup, f.Job.Cwd = c.setup, c.cwd
-		if got := m.diagnose(f).Advice; !strings.Contains(got, c.want) {
+		if got := m.diagnose(f).Advice.String(); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/jobenv/script"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -51,7 +52,7 @@ func (q *inquiry) notSynced() Diagnosis {
 	case at >= 0:
 		return Diagnosis{Cause: NotSynced, Advice: q.syncAdvice(files[at])}
 	case j.ProgramMissing && q.needsInit() && q.declaresPackages():
-		return Diagnosis{Cause: NotSynced, Advice: "this project's files and packages are not on the host; " + initStep}
+		return Diagnosis{Cause: NotSynced, Advice: suggest.Text("this project's files and packages are not on the host; " + initStep)}
 	}
 	return Diagnosis{}
 }
@@ -71,29 +72,27 @@ func (q *inquiry) declaresPackages() bool {
 	return slices.ContainsFunc(lists, func(name string) bool { return q.file(filepath.Join(q.Here, name)).Exists })
 }
 
-func (q *inquiry) syncAdvice(file localFile) string {
+func (q *inquiry) syncAdvice(file localFile) suggest.Message {
 	j, array := q.Job, q.Array
 	text := fmt.Sprintf("%q is on this machine, and was not sent to the host", file.relative)
-	flags, without := "--sync .", ""
+	flags, without := []string{"--sync", "."}, ""
 	if job.OutsideFiles(j.Cwd) {
-		flags, without = flags+" --cwd .", " without --cwd"
+		flags, without = append(flags, "--cwd", "."), " without --cwd"
 	}
 	switch {
 	case isBelow(q.Home, q.Here): // never suggest uploading the whole home
-		return text + "; change to a project directory that contains it, " + initStep + without
+		return suggest.Text(text + "; change to a project directory that contains it, " + initStep + without)
 	case q.needsInit():
-		return text + "; to send this project with every job, " + initStep + without
+		return suggest.Text(text + "; to send this project with every job, " + initStep + without)
 	case file.absolute:
-		return text + "; use " + flags + " and a relative path"
+		return suggest.Text(text + "; use " + textfmt.ShellLine(flags) + " and a relative path")
 	case j.Service != "":
-		return text + "; set the service with " + flags
+		return suggest.Text(text + "; set the service with " + textfmt.ShellLine(flags))
 	// These jobs cannot be repeated with rc again and their ID alone.
 	case j.Hold != "", j.Stdio != "", len(j.Secrets) > 0:
-		return text + "; use rc run with " + flags
-	case array != nil:
-		return text + ". " + textfmt.Step + "Send this directory: rc again --failed " + array.ID + " " + flags
+		return suggest.Text(text + "; use rc run with " + textfmt.ShellLine(flags))
 	}
-	return text + ". " + textfmt.Step + "Send this directory: rc again " + j.ID + " " + flags
+	return suggest.Text(text).With(againStep("Send this directory", subjectID(j, array), flags...))
 }
 
 // localFiles returns the paths in a job's command that exist under the current directory.

@@ -29,7 +29,7 @@ func TestAJobWithoutItsFilesTeachesInitUnlessThereAreDefaults(t *testing.T) {
 		f := failed("python train.py", "python: can't open file 'train.py'")
 		f.Root, f.Job.Bundle, f.Job.Mirror = "", nil, nil
 		c.change(&f)
-		got := machine{files: strings.Fields(c.files)}.diagnose(f).Advice
+		got := machine{files: strings.Fields(c.files)}.diagnose(f).Advice.String()
 		if !strings.Contains(got, c.want) || strings.Contains(got, "--sync") != (c.want == again) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}

@@ -19,6 +19,7 @@ import (
 	"rcd/internal/files/bundle/pack"
 	"rcd/internal/files/bundle/resultfs"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -141,7 +142,7 @@ func (c *comparison) submitted(ctx context.Context, id string) (s *subject, err 
 	case err != nil:
 		return nil, err
 	case s.job.Kind == model.KindCopy.String():
-		return nil, &failure.Usage{Text: s.ID + " is a file transfer and has no code; list the jobs with rc jobs"}
+		return nil, failure.Misuse(suggest.Text(s.ID + " is a file transfer and has no code").With(suggest.RC("List the jobs", "jobs")))
 	}
 	if err := c.checkOwner(ctx, s); err != nil {
 		return nil, err
@@ -270,7 +271,8 @@ func (c *comparison) checkSize(ctx context.Context, dir string, bytes int64) err
 	}
 	if s, err := c.cluster.Client.Settings(ctx); err == nil { // else it only takes longer
 		if limit := s.Settings["max_bundle_bytes"]; limit > 0 && bytes > limit {
-			return &failure.Usage{Text: fmt.Sprintf("%s has %s of files, more than the cluster stores for a job; change to your project, or see how to exclude large files: rc run --explain", dir, human.BytesText(bytes))}
+			return failure.Misuse(suggest.Textf("%s has %s of files, more than the cluster stores for a job; change to your project",
+				dir, human.BytesText(bytes)).With(suggest.RC("Or see how to exclude large files", "run", "--explain")))
 		}
 	}
 	return nil

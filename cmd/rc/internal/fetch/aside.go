@@ -2,7 +2,6 @@ package fetch
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -11,7 +10,7 @@ import (
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // This file tracks results that were set aside: saved in a directory such as j-12/ instead of at
@@ -129,32 +128,34 @@ func (t *transfer) reportFolders(plan fetchplan.Plan) {
 	}
 	for _, f := range plan.Folders {
 		if f.Diverted != "" && waiting[f.Name] {
-			t.report.Diverted = append(t.report.Diverted, failure.Diverted{Folder: f.Name, As: path.Join(t.id, f.Name), Why: textfmt.Message(t.explain(f))})
+			t.report.Diverted = append(t.report.Diverted, failure.Diverted{Folder: f.Name, As: path.Join(t.id, f.Name), Why: t.explain(f)})
 		}
 	}
 }
 
 // explain returns a message that says why a folder was set aside and how to resolve that.
-func (t *transfer) explain(f fetchplan.Folder) string {
-	cause, force := t.report.shown(f.Cause), mirror.ForceAdvice(t.id)
+func (t *transfer) explain(f fetchplan.Folder) suggest.Message {
+	cause, force := t.report.shown(f.Cause), mirror.ForceStep(t.id)
 	switch f.Diverted {
 	case fetchplan.PartOfFolder:
-		return "they are only part of a directory. " + textfmt.Step + "Fetch all: rc fetch " + t.id
+		return suggest.Text("they are only part of a directory").With(mirror.FetchStep("Fetch all", t.id))
 	case fetchplan.AwaitsRest:
-		return "the rest of the directory has not been downloaded"
+		return suggest.Text("the rest of the directory has not been downloaded")
 	case fetchplan.AwaitsSource:
-		return fmt.Sprintf("they depend on files from %s. "+textfmt.Step+"Fetch both: rc fetch %[1]s && rc fetch %s", t.record.Unfetched[f.Cause].ID, t.id)
+		source := t.record.Unfetched[f.Cause].ID
+		return suggest.Text("they depend on files from " + source).With(mirror.FetchStep("Fetch both", source, t.id))
 	case fetchplan.Obstructed:
-		return fmt.Sprintf("your %s is in the way. %s", cause, force)
+		return suggest.Textf("your %s is in the way", cause).With(force)
 	case fetchplan.OtherRun:
 		other := t.record.Outputs[f.Cause].By.ID
 		if t.job.Repeats != "" {
-			return fmt.Sprintf("%s is from %s, and the rerun started with older files. "+textfmt.Step+"Rerun with the current ones: rc again %s --mirror%s", cause, other, t.id, force)
+			return suggest.Textf("%s is from %s, and the rerun started with older files", cause, other).
+				With(suggest.RC("Rerun with the current ones", "again", t.id, "--mirror"), force)
 		}
-		return fmt.Sprintf("%s is from %s, and this job did not start with it. %s", cause, other, force)
+		return suggest.Textf("%s is from %s, and this job did not start with it", cause, other).With(force)
 	}
 	if f.Diverted == fetchplan.Edited || t.record.Sent[f.Cause] != nil {
-		return fmt.Sprintf("you changed %s after the submission. %s", cause, force)
+		return suggest.Textf("you changed %s after the submission", cause).With(force)
 	}
-	return fmt.Sprintf("the job did not receive your %s. %s%s", cause, t.sendAdvice(f.Cause), force)
+	return suggest.Text("the job did not receive your " + cause).With(t.sendAdvice(f.Cause)...).With(force)
 }

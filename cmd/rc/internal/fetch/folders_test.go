@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/bundle/resultfs"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -76,7 +77,7 @@ func (p *project) start(number int, wrote ...string) *run {
 			return err
 		}
 		record.Commit(id, tree)
-		r.warnings = strings.Join(outgoing.Warnings, "\n")
+		r.warnings = linesOf(outgoing.Warnings)
 		for j, progress := range record.Jobs {
 			if progress.NeedsReminder() {
 				r.unfetched = append(r.unfetched, j.ID)
@@ -323,4 +324,13 @@ func TestASmallLimitAppliesToTheOutputs(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "the files exceed the limit") {
 		t.Errorf("got %v, want a refusal", err)
 	}
+}
+
+// linesOf returns messages as they are printed, one per line.
+func linesOf(messages []suggest.Message) string {
+	var lines []string
+	for _, m := range messages {
+		lines = append(lines, m.Line())
+	}
+	return strings.Join(lines, "\n")
 }

@@ -2,7 +2,6 @@ package fetch
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -31,8 +31,8 @@ func (f *Fetcher) checkForce() error {
 	case err != nil:
 		return err
 	case len(s.results) > 0 || f.Repeats:
-		return failure.WithSteps(&failure.Usage{Text: "--force cannot be combined with --watch, or with paths outside output volumes; run: rc fetch " + f.id + " --force"},
-			"Fetch all results, and move every conflicting file aside: rc fetch "+f.id+" --force")
+		return failure.Misuse(suggest.Text("--force cannot be combined with --watch, or with paths outside output volumes").
+			With(mirror.ForceStep(f.id).Labeled("Fetch all results, and move every conflicting file aside")))
 	case !f.mirrors() && !f.forcesVolumes:
 		return &failure.Usage{Text: "--force requires an output volume, or a single job that was submitted with --mirror from this machine; omit the flag"}
 	}
@@ -74,14 +74,15 @@ func (t *transfer) listForced(listCluster func() error) error {
 			return listCluster()
 		}
 		results, missing := t.resultsOf(aside, record)
-		var warnings []string
+		var warnings []suggest.Message
 		if len(missing) > 0 {
 			// Prefer to download the missing files again. If the cluster has deleted them, use what
 			// remains locally.
 			if err := listCluster(); err == nil || failure.CodeOf(err) != failure.ExitNotFound {
 				return err
 			}
-			warnings = []string{fmt.Sprintf("the job's version of %s is no longer here or in the cluster", andMore(files.Quoted(missing[0]), len(missing)))}
+			warnings = append(warnings, suggest.Textf("the job's version of %s is no longer here or in the cluster",
+				andMore(files.Quoted(missing[0]), len(missing))))
 		}
 		t.fromRecord, t.ended = true, true
 		t.listsAll = false // the results that are already in place are not listed

@@ -15,6 +15,8 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -25,17 +27,17 @@ const maxNamed = 3
 type Report struct {
 	failure.Fetched
 	ID       string
-	Warnings []string // from listing and downloading
+	Warnings []suggest.Message // from listing and downloading
 
 	none      string             // the summary to show if there are no results
 	ended     bool               // the job or array has finished
 	here      string             // Options.Here
 	refused   map[string]refused // keyed by reason
-	advice    string             // suggests volumes for postponed files
+	advice    []suggest.Step     // suggests volumes for postponed files
 	unseen    []*result          // see result.unseen
 	unrelated []string           // outputs of other jobs that --force left among the results
 
-	volumeNotes     []string
+	volumeNotes     []suggest.Message
 	deletedInVolume bool // Deleted includes volume files, which another job may have deleted
 }
 
@@ -160,48 +162,47 @@ func andMore(first string, count int) string {
 	return fmt.Sprintf("%s and %d more", first, count-1)
 }
 
-// CompareSteps returns a next step (see textfmt.Step) for each of the first few conflicts, with a
-// command that compares the local file with the job's version.
-func (r *Report) CompareSteps() (steps string) {
-	word := func(name string) string {
-		return textfmt.ShellWord(filepath.Join(r.Directory, filepath.FromSlash(name)))
-	}
+// CompareSteps returns a step for each of the first few conflicts, which compares the local file
+// with the job's version.
+func (r *Report) CompareSteps() (steps []suggest.Step) {
+	const label = "Compare your file with the version from the job"
+	local := func(name string) string { return filepath.Join(r.Directory, filepath.FromSlash(name)) }
 	for _, b := range r.Beside[:min(len(r.Beside), maxNamed)] {
-		steps += textfmt.Step + "Compare your file with the version from the job: diff -ruN -- " + word(b.Path) + " " + word(b.As)
+		steps = append(steps, suggest.Run(label, "diff", "-ruN", "--", local(b.Path), local(b.As)))
 	}
 	return steps
 }
 
 // Notes returns lines about the results that are not where a local run would have put them.
-func (r *Report) Notes() (lines []string) {
+func (r *Report) Notes() (lines []suggest.Message) {
 	for _, b := range r.Beside[:min(len(r.Beside), maxNamed)] {
 		if fetchplan.IsReserved(b.Path) {
-			lines = append(lines, fmt.Sprintf("rc never writes %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
+			lines = append(lines, suggest.Textf("rc never writes %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
 		} else if fetchplan.IsGitignore(b.Path) {
-			lines = append(lines, fmt.Sprintf("saved the job's %s as %s, because it could change which files rc sends; review it before you use it", r.shown(b.Path), r.shown(b.As)))
+			lines = append(lines, suggest.Textf("saved the job's %s as %s, because it could change which files rc sends; review it before you use it", r.shown(b.Path), r.shown(b.As)))
 		} else {
-			lines = append(lines, fmt.Sprintf("kept your %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
+			lines = append(lines, suggest.Textf("kept your %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
 		}
 	}
 	if more := len(r.Beside) - maxNamed; more > 0 {
-		lines = append(lines, fmt.Sprintf("also kept your version of %s", textfmt.Count(more, "more file")))
+		lines = append(lines, suggest.Textf("also kept your version of %s", textfmt.Count(more, "more file")))
 	}
 	for _, d := range r.Diverted {
-		lines = append(lines, fmt.Sprintf("put the job's files in %s, because %s", files.Quoted(r.relative(d.As)+"/"), d.Why))
+		lines = append(lines, d.Why.Within("put the job's files in "+files.Quoted(r.relative(d.As)+"/")+", because ", ""))
 	}
 	if len(r.Deleted) > 0 {
-		lines = append(lines, r.DeletedNote())
+		lines = append(lines, suggest.Text(r.DeletedNote()))
 	}
 	if r.TrashBytes > largeTrash {
-		lines = append(lines, fmt.Sprintf("the trash holds %s of files that may exist nowhere else, and expire after seven days. "+textfmt.Step+"Empty it now: rm -rf %s",
-			human.BytesText(r.TrashBytes), textfmt.ShellWord(r.trashPath())))
+		lines = append(lines, suggest.Textf("the trash holds %s of files that may exist nowhere else, and expire after seven days",
+			human.BytesText(r.TrashBytes)).With(suggest.Run("Empty it now", "rm", "-rf", r.trashPath())))
 	}
 	if len(r.Displaced) > 0 {
-		lines = append(lines, fmt.Sprintf("moved %s to %s, which rc never deletes",
+		lines = append(lines, suggest.Textf("moved %s to %s, which rc never deletes",
 			andMore(r.shown(r.Displaced[0]), len(r.Displaced)), files.Quoted(r.relative(r.DisplacedTo)+"/")))
 	}
 	if len(r.unrelated) > 0 {
-		lines = append(lines, fmt.Sprintf("kept %s, which %s neither received nor wrote; delete any files left over from another run",
+		lines = append(lines, suggest.Textf("kept %s, which %s neither received nor wrote; delete any files left over from another run",
 			andMore(r.shown(r.unrelated[0]), len(r.unrelated)), r.ID))
 	}
 	if len(r.unseen) > 0 {
@@ -211,18 +212,18 @@ func (r *Report) Notes() (lines []string) {
 		}
 		slices.Sort(jobs)
 		jobs = slices.Compact(jobs)
-		lines = append(lines, fmt.Sprintf("replaced %s from %s, which this job did not receive; --mirror sends earlier results to jobs. "+textfmt.Step+"Restore: rc fetch %s",
-			andMore(r.shown(r.unseen[0].name), len(r.unseen)), strings.Join(jobs, ", "), strings.Join(jobs, " && rc fetch ")))
+		lines = append(lines, suggest.Textf("replaced %s from %s, which this job did not receive; --mirror sends earlier results to jobs",
+			andMore(r.shown(r.unseen[0].name), len(r.unseen)), strings.Join(jobs, ", ")).With(mirror.FetchStep("Restore", jobs...)))
 	}
 	for _, why := range slices.Sorted(maps.Keys(r.refused)) {
 		what := andMore(files.Quoted(r.refused[why].first), r.refused[why].count)
-		lines = append(lines, fmt.Sprintf("skipped %s, because %s", what, why))
+		lines = append(lines, suggest.Textf("skipped %s, because %s", what, why))
 	}
 	if r.Postponed > 0 {
-		lines = append(lines, fmt.Sprintf("left %s (%s) in the cluster. "+textfmt.Step+"Fetch the rest: rc fetch %s",
-			textfmt.Count(r.Postponed, "large file"), human.BytesText(r.PostponedBytes), r.ID))
-		if r.advice != "" {
-			lines = append(lines, "large files need not be downloaded between jobs. "+r.advice)
+		lines = append(lines, suggest.Textf("left %s (%s) in the cluster",
+			textfmt.Count(r.Postponed, "large file"), human.BytesText(r.PostponedBytes)).With(mirror.FetchStep("Fetch the rest", r.ID)))
+		if len(r.advice) > 0 {
+			lines = append(lines, suggest.Text("large files need not be downloaded between jobs").With(r.advice...))
 		}
 	}
 	return append(lines, r.volumeNotes...)

@@ -3,10 +3,10 @@ package fetch
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 )
 
 // suggestVolumes adds advice about the results that were too large to download: to err if the disk
@@ -21,15 +21,15 @@ func (t *transfer) suggestVolumes(ctx context.Context, err error) error {
 		}
 	}
 	advice := t.cluster.ResultsAdvice(ctx, t.job, names)
-	if full && advice != "" {
-		return fmt.Errorf("%w. %s", err, advice)
+	if full && len(advice) > 0 {
+		return suggest.Wrap(err, advice...)
 	}
 	t.report.advice = advice
 	return err
 }
 
 // sendAdvice returns how later jobs can receive an ignored path of the project.
-func (t *transfer) sendAdvice(name string) string {
+func (t *transfer) sendAdvice(name string) []suggest.Step {
 	tree, err := worktree.ListExcept(context.Background(), t.origin.Dir, nil, t.mountPoints())
 	if err != nil { // the next submission reports it
 		tree = &worktree.Tree{Dir: t.origin.Dir}

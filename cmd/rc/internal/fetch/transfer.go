@@ -25,6 +25,7 @@ import (
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle/unpack"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -336,7 +337,7 @@ func (t *transfer) stageTable() error {
 // running, because it may have deleted them since they were listed.
 func (t *transfer) err() error {
 	if t.report.Missing > 0 {
-		t.report.Warnings = append(t.report.Warnings, t.notes...)
+		t.report.Warnings = append(t.report.Warnings, suggest.Texts(t.notes)...)
 	}
 	switch {
 	case t.failed != nil:
@@ -346,10 +347,11 @@ func (t *transfer) err() error {
 	case t.report.Missing > 0 && t.ended:
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: textfmt.Count(t.report.Missing, "file") + " could not be fetched"}
 	case t.absent != nil:
-		if advice := describe.OneJobAdvice("fetch", t.id, t.absent...); advice != "" {
-			return &absentError{failure.NotFound(advice)}
+		if advice, areIDs := describe.OneJobAdvice("fetch", t.id, t.absent...); areIDs {
+			return &absentError{failure.NotFound(advice.Text, advice.Steps...)}
 		}
-		return &absentError{failure.NotFound(fmt.Sprintf("%s has no results at %.100q; name a file or a directory, not a pattern. "+textfmt.Step+"List: rc files %[1]s", t.id, t.absent[0]))}
+		return &absentError{failure.NotFound(fmt.Sprintf("%s has no results at %.100q; name a file or a directory, not a pattern", t.id, t.absent[0]),
+			suggest.RC("List", "files", t.id))}
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func TestTheDeletionsOfAFailedJobGoToTheTrash(t *testing.T) {
 		t.Errorf("the next job gets %s, want only the new checkpoint", given)
 	}
 	report.TrashBytes = largeTrash + 1
-	if notes := report.Notes(); !strings.HasSuffix(notes[len(notes)-1], "rm -rf "+trashDir) {
+	if notes := report.Notes(); !strings.HasSuffix(notes[len(notes)-1].Line(), "rm -rf "+trashDir) {
 		t.Errorf("the notes for a large trash are %q, want the command that empties it", notes)
 	}
 }

@@ -2,7 +2,6 @@ package fetch
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,27 +9,29 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
-// UnfetchedText returns a reminder if a job has results that are not on this machine, or else "".
-// It changes no local files.
-func UnfetchedText(ctx context.Context, cluster job.Cluster, id, submitter string) string {
+// UnfetchedText returns a reminder if a job has results that are not on this machine, or else the
+// zero Message. It changes no local files.
+func UnfetchedText(ctx context.Context, cluster job.Cluster, id, submitter string) suggest.Message {
 	missing, err := unfetched(ctx, cluster, id, submitter)
 	if err == nil && len(missing) == 0 {
-		return ""
+		return suggest.Message{}
 	}
 	missing = slices.DeleteFunc(missing, func(r *result) bool { return r.unverified != nil })
+	fetch := suggest.RC("Fetch", "fetch", id)
 	switch {
 	case err == nil && len(missing) == 0:
-		return fmt.Sprintf("%s may have changed files since you fetched them. "+textfmt.Step+"Fetch: rc fetch %[1]s", id)
+		return suggest.Textf("%s may have changed files since you fetched them", id).With(fetch)
 	case err == nil:
 		count := textfmt.Count(len(missing), "unfetched file")
-		return fmt.Sprintf("%s has %s, including %s. "+textfmt.Step+"Fetch: rc fetch %[1]s", id, count, files.Quoted(missing[0].name))
+		return suggest.Textf("%s has %s, including %s", id, count, files.Quoted(missing[0].name)).With(fetch)
 	case failure.CodeOf(err) == failure.ExitNotFound, failure.Of(err).Code == failure.CodeNotOwner:
-		return ""
+		return suggest.Message{}
 	}
-	return fmt.Sprintf("%s may have unfetched files. "+textfmt.Step+"Fetch: rc fetch %[1]s", id)
+	return suggest.Textf("%s may have unfetched files", id).With(fetch)
 }
 
 func unfetched(ctx context.Context, cluster job.Cluster, id, submitter string) (missing []*result, err error) {

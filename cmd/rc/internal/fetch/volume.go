@@ -21,7 +21,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/files/bundle/resultfs"
 	"rcd/internal/files/volumedir"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -101,10 +101,12 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 		if hasMoved {
 			moved := fmt.Sprintf("%s used %s, which is no longer this project's volume %q", f.id, scope.Location(), v.Path)
 			if len(scope.named) == 0 {
-				report.Warnings = append(report.Warnings, moved+", so it is not fetched; fetch a newer job, or name a path to read that directory")
+				report.Warnings = append(report.Warnings,
+					suggest.Text(moved+", so it is not fetched; fetch a newer job, or name a path to read that directory"))
 				continue
 			}
-			report.Warnings = append(report.Warnings, moved+", so the files may be outdated; for current files, fetch a newer job")
+			report.Warnings = append(report.Warnings,
+				suggest.Text(moved+", so the files may be outdated; for current files, fetch a newer job"))
 		}
 		_, _, err = client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
 			t := f.newVolumeTransfer(ctx, root, scope, report.Bytes)
@@ -184,7 +186,8 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 		return v.Err
 	}
 	if v.NotAdded {
-		t.warn("output volume %q is not fetched, because you have not added it. If %s is yours, run: %s", v.Path, v.Location(), t.addCommand(v.Volume))
+		t.warn(suggest.Textf("output volume %q is not fetched, because you have not added it", v.Path).
+			With(t.addStep("If "+v.Location()+" is yours, run", v.Volume)))
 	} else if v.Err == nil {
 		t.tell("showing the current contents of volume %q, which other jobs may have changed", v.Path)
 	}
@@ -196,7 +199,7 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	t.copy = func(ctx context.Context, wanted []*result) { t.pullFrom(ctx, v, wanted) }
 	err := t.update(ctx, v.Files)
 	if err == nil && t.report.Missing+v.Unread > 0 {
-		t.report.Warnings = append(t.report.Warnings, t.notes...)
+		t.report.Warnings = append(t.report.Warnings, suggest.Texts(t.notes)...)
 		// Another job may be deleting its old checkpoints, so missing files are an error only if
 		// the user requested specific paths. Unreadable entries are not an error if open has
 		// widened the listing to whole directories, which include files that the user did not
@@ -238,12 +241,13 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		if len(listed) == 0 {
 			return nil
 		}
-		text := fmt.Sprintf("output volume %q is not fetched, because your %s is a link or a file; make it a directory. "+textfmt.Step+"Copy the volume elsewhere: rc cp %s NEW_DIR",
-			t.volume.Path, t.report.shown(obstacle), job.CopyArgument(t.job, t.volume.Path))
+		message := suggest.Textf("output volume %q is not fetched, because your %s is a link or a file; make it a directory",
+			t.volume.Path, t.report.shown(obstacle)).
+			With(suggest.Template("Copy the volume elsewhere", "cp", job.CopyArgument(t.job, t.volume.Path), "NEW_DIR"))
 		if len(t.volume.named) > 0 {
-			return errors.New(text)
+			return message.Err()
 		}
-		t.warn("%s", text)
+		t.warn(message)
 		return nil
 	}
 	clear(t.ledger.known)
@@ -339,39 +343,39 @@ func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted [
 	t.report.Sent = t.progress.Sent
 }
 
-func (t *volumeTransfer) warn(format string, args ...any) {
-	t.report.Warnings = append(t.report.Warnings, fmt.Sprintf(format, args...))
+func (t *volumeTransfer) warn(message suggest.Message) {
+	t.report.Warnings = append(t.report.Warnings, message)
 }
 
 // tell adds a note only for an explicit rc fetch. After every automatic fetch, the note would be
 // noise.
 func (t *volumeTransfer) tell(format string, args ...any) {
 	if t.Limit == 0 {
-		t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf(format, args...))
+		t.report.volumeNotes = append(t.report.volumeNotes, suggest.Textf(format, args...))
 	}
 }
 
-// pathWord formats a project path as a shell argument that works from the user's directory.
-func (t *volumeTransfer) pathWord(name string) string {
+// pathArgument returns a project path as an argument that works from the user's directory.
+func (t *volumeTransfer) pathArgument(name string) string {
 	if t.origin.Dir != "" {
 		name = t.report.relative(name)
 	}
 	if name[0] == '-' {
 		name = "./" + name
 	}
-	return textfmt.ShellWord(name)
+	return name
 }
 
-// addCommand returns the rc volume add command that registers an existing volume. It omits a
+// addStep returns the rc volume add command that registers an existing volume. It omits a
 // directory that came from the project's defaults, because passing --dir declares that the user
 // trusts the directory.
-func (t *volumeTransfer) addCommand(v model.Volume) string {
-	command := "rc volume add " + t.pathWord(v.Path) + " --outputs"
+func (t *volumeTransfer) addStep(label string, v model.Volume) suggest.Step {
+	args := []string{"volume", "add", t.pathArgument(v.Path), "--outputs"}
 	if len(v.Hosts) > 0 {
-		command += " --on " + textfmt.ShellWord(strings.Join(v.Hosts, ","))
+		args = append(args, "--on", strings.Join(v.Hosts, ","))
 	}
 	if job.AddedBySubmission(t.job, v.Path) && !strings.HasPrefix(v.Dir, volumedir.Parent+"/") {
-		command += " --dir " + textfmt.ShellWord(v.Dir)
+		args = append(args, "--dir", v.Dir)
 	}
-	return command
+	return suggest.RC(label, args...)
 }

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -110,7 +110,7 @@ func (t *volumeTransfer) markMentioned(r *result) (isNew bool) {
 // remoteNote returns the message about large files that exist only in the volume. The message
 // suggests downloading the newest one. It skips optimizer state if possible, because that is saved
 // after its model and is useless alone.
-func (t *volumeTransfer) remoteNote(remote []*result) string {
+func (t *volumeTransfer) remoteNote(remote []*result) suggest.Message {
 	examples := slices.DeleteFunc(slices.Clone(remote), func(r *result) bool { return strings.Contains(path.Base(r.name), "optim") })
 	if len(examples) == 0 {
 		examples = remote
@@ -121,13 +121,13 @@ func (t *volumeTransfer) remoteNote(remote []*result) string {
 	if !t.Repeats {
 		what += " (" + human.BytesText(sizeOf(remote)) + ")"
 	}
-	return fmt.Sprintf("left %s on %s: %s. "+textfmt.Step+"Download: rc fetch %s %s",
-		what, newest.Host, andMore(t.report.shown(newest.name), len(remote)), t.id, t.pathWord(newest.name))
+	return suggest.Textf("left %s on %s: %s", what, newest.Host, andMore(t.report.shown(newest.name), len(remote))).
+		With(t.fetchStep("Download", newest.name))
 }
 
 // backupNotes returns the messages about local backups and checkpoints: one line for those that
 // were replaced, one for those that are outdated, and so on.
-func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
+func (t *volumeTransfer) backupNotes(outdated []string) (lines []suggest.Message) {
 	some := func(names []string) string { return andMore(t.report.shown(names[0]), len(names)) }
 	if len(t.replaced) > 0 {
 		bin := t.report.relative(t.report.Trash)
@@ -135,14 +135,14 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 		if t.Repeats {
 			bin = t.report.trashPath()
 		}
-		lines = append(lines, fmt.Sprintf("moved your previous %s to %s for seven days", some(t.replaced), files.Quoted(bin+"/")))
+		lines = append(lines, suggest.Textf("moved your previous %s to %s for seven days", some(t.replaced), files.Quoted(bin+"/")))
 	}
 	if len(t.incompleteDirs) > 0 && len(t.volume.named) > 0 {
-		lines = append(lines, fmt.Sprintf("left the checkpoint in %s unchanged, because some of its files did not arrive or were being rewritten; fetch it again",
+		lines = append(lines, suggest.Textf("left the checkpoint in %s unchanged, because some of its files did not arrive or were being rewritten; fetch it again",
 			some(t.incompleteDirs)))
 	}
 	if live := t.namedLiveFiles(); len(live) > 0 {
-		lines = append(lines, fmt.Sprintf("%s now follows the volume, unlike the checkpoint beside it, because you named it alone; to undo that, delete it and fetch the checkpoint",
+		lines = append(lines, suggest.Textf("%s now follows the volume, unlike the checkpoint beside it, because you named it alone; to undo that, delete it and fetch the checkpoint",
 			some(live)))
 	}
 	var replaceable, orphaned []string
@@ -157,16 +157,16 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 		// Prefer an example that exists locally. The list also includes files that are new in the
 		// checkpoint.
 		example := replaceable[max(0, slices.IndexFunc(replaceable, t.to.exists))]
-		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc changes a downloaded checkpoint only when you name it. "+textfmt.Step+"Download: %s",
-			andMore(t.report.shown(example), len(replaceable)), t.updateCommand(replaceable)))
+		lines = append(lines, suggest.Textf("your copy of %s is outdated; rc changes a downloaded checkpoint only when you name it",
+			andMore(t.report.shown(example), len(replaceable))).With(t.updateStep("Download", replaceable)))
 	}
 	if len(orphaned) > 0 {
-		lines = append(lines, fmt.Sprintf("did not download %s, because the weights that you downloaded there are no longer in the volume; move your checkpoint elsewhere, and fetch again",
+		lines = append(lines, suggest.Textf("did not download %s, because the weights that you downloaded there are no longer in the volume; move your checkpoint elsewhere, and fetch again",
 			some(orphaned)))
 	}
 	if len(t.unverified) > 0 {
-		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while a job could write to it. "+textfmt.Step+"Replace it if it differs: %s",
-			some(t.unverified), t.updateCommand(t.unverified)))
+		lines = append(lines, suggest.Textf("your copy of %s may be outdated, because you fetched it while a job could write to it",
+			some(t.unverified)).With(t.updateStep("Replace it if it differs", t.unverified)))
 	}
 	return lines
 }
@@ -182,9 +182,9 @@ func (t *volumeTransfer) namedLiveFiles() (names []string) {
 	return names
 }
 
-// updateCommand returns an rc fetch command that updates the given local files together with their
+// updateStep returns an rc fetch command that updates the given local files together with their
 // checkpoints. If there are many checkpoints, the command covers only the first few.
-func (t *volumeTransfer) updateCommand(names []string) string {
+func (t *volumeTransfer) updateStep(label string, names []string) suggest.Step {
 	var paths []string
 	for _, name := range names {
 		if len(paths) >= maxNamed {
@@ -196,5 +196,5 @@ func (t *volumeTransfer) updateCommand(names []string) string {
 			}
 		}
 	}
-	return t.fetchCommand(paths)
+	return t.fetchStep(label, paths...)
 }

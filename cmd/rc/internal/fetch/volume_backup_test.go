@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 
@@ -17,7 +16,7 @@ var largeText = strings.Repeat("w", 12<<20)
 
 func (v *outputVolume) wantNote(r *Report, part string) {
 	v.t.Helper()
-	if notes := r.Notes(); len(notes) != 1 || !strings.Contains(textfmt.Line(notes[0]), part) {
+	if notes := r.Notes(); len(notes) != 1 || !strings.Contains(notes[0].Line(), part) {
 		v.t.Errorf("got %q, want one note with %q", notes, part)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 
@@ -61,7 +60,7 @@ func (v *outputVolume) train(run string, names ...string) {
 // runs that command.
 func (v *outputVolume) paste(r *Report, want string) *Report {
 	v.t.Helper()
-	_, command, _ := strings.Cut(textfmt.Line(strings.Join(r.Notes(), " ")), "rc fetch "+r.ID+" ")
+	_, command, _ := strings.Cut(linesOf(r.Notes()), "rc fetch "+r.ID+" ")
 	if command != want {
 		v.t.Fatalf("got %q, want a command that names %s", r.Notes(), want)
 	}
@@ -115,7 +114,7 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			v.train("2", all...)
 			v.fetch()
 			v.wantIn("out", "acc.txt=1 config.json=1 last.ckpt=1 metrics.csv=2")
-			if notes := v.fetch("out/acc.txt").Notes(); !strings.Contains(strings.Join(notes, " "), "out/acc.txt now follows") {
+			if notes := v.fetch("out/acc.txt").Notes(); !strings.Contains(linesOf(notes), "out/acc.txt now follows") {
 				v.t.Errorf("got %q, want a note about out/acc.txt", notes)
 			}
 			v.fetch("out/last.ckpt")
@@ -340,7 +339,7 @@ func TestReplacingPartOfACheckpointWarnsOfAMixture(t *testing.T) {
 			v.fetch(c.first)
 			v.train("2", c.files...)
 			v.remove(c.dropped)
-			got := textfmt.Line(strings.Join(v.fetch(c.second).Warnings, " "))
+			got := linesOf(v.fetch(c.second).Warnings)
 			if !strings.HasSuffix(got, c.want) || (c.want == "" && got != "") {
 				t.Errorf("got the warning %q, want one that ends in %q", got, c.want)
 			}
@@ -368,7 +367,7 @@ func TestAnIncompleteDownloadLeavesACheckpointUnchanged(t *testing.T) {
 		t.Run(title, func(t *testing.T) {
 			v := retrained(t)
 			disturb(v)
-			if notes := v.fetch("out/m").Notes(); !strings.Contains(strings.Join(notes, " "), "out/m unchanged") {
+			if notes := v.fetch("out/m").Notes(); !strings.Contains(linesOf(notes), "out/m unchanged") {
 				t.Errorf("got %q, want a note about the checkpoint", notes)
 			}
 			v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -11,6 +10,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/internal/text/suggest"
 )
 
 // This file finds the local copies of files that a volume no longer contains. It reads no file
@@ -207,7 +207,7 @@ func (t *volumeTransfer) noteKept(gone []string) {
 		}
 	}
 	if len(kept) > 0 {
-		t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf("kept your %s, which volume %q no longer has; this may be the only copy",
+		t.report.volumeNotes = append(t.report.volumeNotes, suggest.Textf("kept your %s, which volume %q no longer has; this may be the only copy",
 			andMore(t.report.shown(kept[0]), len(kept)), t.volume.Path))
 	}
 }

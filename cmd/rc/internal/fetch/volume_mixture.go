@@ -5,10 +5,9 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"rcd/cmd/rc/internal/local/checkpoint"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // File names do not always show which files form a checkpoint: best.pt and last.pt can share a
@@ -56,17 +55,17 @@ func (t *volumeTransfer) warnOfMixtures() {
 	}
 	if len(outdated) > 0 {
 		slices.Sort(outdated)
-		t.warn("your copy of %s is outdated, and may not match the new files beside it. "+textfmt.Step+"Update it too: %s",
-			andMore(t.report.shown(outdated[0]), len(outdated)), t.fetchCommand(outdated))
+		t.warn(suggest.Textf("your copy of %s is outdated, and may not match the new files beside it",
+			andMore(t.report.shown(outdated[0]), len(outdated))).With(t.fetchStep("Update it too", outdated...)))
 	}
 	if len(orphaned) > 0 {
-		t.warn("your %s may not match the new files beside it; move it elsewhere, with the previous files from the trash, to keep using it",
-			andMore(t.report.shown(slices.Min(orphaned)), len(orphaned)))
+		t.warn(suggest.Textf("your %s may not match the new files beside it; move it elsewhere, with the previous files from the trash, to keep using it",
+			andMore(t.report.shown(slices.Min(orphaned)), len(orphaned))))
 	}
 	for _, unit := range slices.Sorted(maps.Keys(units)) {
 		if unit != "" && t.isPartlyListed(unit) {
-			t.warn("replaced only part of %s, so it may now mix two runs. "+textfmt.Step+"Update the rest: %s",
-				t.report.shown(unit), t.fetchCommand([]string{unit}))
+			t.warn(suggest.Textf("replaced only part of %s, so it may now mix two runs", t.report.shown(unit)).
+				With(t.fetchStep("Update the rest", unit)))
 		}
 	}
 }
@@ -91,11 +90,11 @@ func (t *volumeTransfer) isPartlyListed(unit string) bool {
 	return hasWeights && hasUnlisted
 }
 
-// fetchCommand returns the command that fetches project paths by name.
-func (t *volumeTransfer) fetchCommand(names []string) string {
-	words := []string{"rc fetch", t.id}
+// fetchStep returns the step that fetches project paths by name.
+func (t *volumeTransfer) fetchStep(label string, names ...string) suggest.Step {
+	args := []string{"fetch", t.id}
 	for _, name := range names {
-		words = append(words, t.pathWord(name))
+		args = append(args, t.pathArgument(name))
 	}
-	return strings.Join(words, " ")
+	return suggest.RC(label, args...)
 }

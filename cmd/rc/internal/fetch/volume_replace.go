@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/internal/text/suggest"
 )
 
 // This file replaces a checkpoint either completely or not at all. All old files are moved away
@@ -59,7 +60,7 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 			unlock()
 			return nil, err
 		}
-		t.warn("an earlier fetch was interrupted while it replaced a checkpoint, so rc undid the replacement")
+		t.warn(suggest.Text("an earlier fetch was interrupted while it replaced a checkpoint, so rc undid the replacement"))
 	}
 	// Without a journal, these files are left over from a completed replacement. If they cannot be
 	// deleted, moveAway reports those that are in its way.
@@ -92,7 +93,7 @@ func UndoInterruptedFetch(ctx context.Context, project string) (warning string, 
 		return "", err
 	}
 	unlock()
-	return strings.Join(t.report.Warnings, "; "), nil
+	return suggest.Join("; ", t.report.Warnings...).String(), nil
 }
 
 // dropIncomplete leaves each checkpoint unchanged unless all of its listed files have arrived.
@@ -348,7 +349,7 @@ func (t *volumeTransfer) undoRename(m rename) error {
 	}
 	if !t.mayRestore(from) {
 		if t.to.exists(to) && !t.to.exists(from) {
-			t.warn("rc has no record of %q, so it did not restore that file from %q", from, to)
+			t.warn(suggest.Textf("rc has no record of %q, so it did not restore that file from %q", from, to))
 		}
 		return nil
 	}

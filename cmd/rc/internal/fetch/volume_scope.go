@@ -2,7 +2,6 @@ package fetch
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -17,7 +16,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/stored"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -50,7 +49,9 @@ func (f *Fetcher) selection() (s selection, err error) {
 		case f.Saved:
 			return s, &failure.Usage{Text: stored.NotSavedText}
 		case v.Mode != model.VolumeOutputs:
-			return s, &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is not an output volume, so rc fetch does not read it. "+textfmt.Step+"Copy from it: rc cp --no-clobber %s %s", v.Path, job.CopyArgument(f.job, name), f.copyDestination(name))}
+			return s, failure.Refusal(failure.ExitUsage, "usage",
+				suggest.Textf("%q is not an output volume, so rc fetch does not read it", v.Path).
+					With(suggest.RC("Copy from it", "cp", "--no-clobber", job.CopyArgument(f.job, name), f.copyDestination(name))))
 		default:
 			s.named = append(s.named, name)
 		}

@@ -179,7 +179,7 @@ func TestLargeFilesStayInAVolumeUnlessNamed(t *testing.T) {
 	v.set("old", "out/best.pt")
 	v.fetch()
 	v.set("large", "out/best.pt", "out/last.pt")
-	if notes := v.fetch().Notes(); len(notes) != 2 || !strings.HasSuffix(notes[0], "rc fetch j-4 out/best.pt") {
+	if notes := v.fetch().Notes(); len(notes) != 2 || !strings.HasSuffix(notes[0].Line(), "rc fetch j-4 out/best.pt") {
 		t.Errorf("got %q, want a command for the outdated file", notes)
 	}
 	v.want("out/best.pt=old")

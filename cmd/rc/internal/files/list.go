@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/rankcopy"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -242,8 +243,7 @@ func ofJob(ctx context.Context, c *reader, view *wire.JobView, q Query) (*List, 
 		l.omitVolumes()
 	}
 	if failure.HasCode(err, codeNotOwner) {
-		err = failure.Forbidden(fmt.Sprintf("job %s belongs to %s, and only its owner can list its results. %sSee who you are: rc whoami",
-			job.ID, job.Submitter, textfmt.Step))
+		err = failure.Forbidden(fmt.Sprintf("job %s belongs to %s, and only its owner can list its results", job.ID, job.Submitter))
 	}
 	return l, err
 }
@@ -252,21 +252,22 @@ func ofJob(ctx context.Context, c *reader, view *wire.JobView, q Query) (*List, 
 func checkJob(job *wire.Job) error {
 	switch {
 	case job.HeldAfter != "":
-		return failure.WithSteps(failure.NotFound(fmt.Sprintf("hold %s has no results of its own; list those of the failed job: rc files %s", job.ID, job.HeldAfter)),
-			"List the results of the failed job: rc files "+job.HeldAfter)
+		return failure.NotFound(fmt.Sprintf("hold %s has no results of its own", job.ID),
+			suggest.RC("List those of the failed job", "files", job.HeldAfter))
 	case job.Kind != "job":
 		return failure.NotFound(fmt.Sprintf("%s is a %s, which has no results; name a job", job.ID, job.Kind))
 	case !describe.HasDirectory(job):
-		return failure.WithSteps(failure.NotFound(fmt.Sprintf("job %s has no job directory, so it has no results; use rc init or --results for future jobs, or copy this job's files with: rc cp --no-clobber %[1]s:PATH .", job.ID)),
-			"Show how to keep the results of future jobs: rc init --help")
+		return failure.NotFound(fmt.Sprintf("job %s has no job directory, so it has no results; use rc init or --results for future jobs", job.ID),
+			suggest.Template("Copy this job's files", "cp", "--no-clobber", job.ID+":PATH", "."),
+			suggest.RC("Show how to keep the results of future jobs", "init", "--help"))
 	case stored.HasRun(job):
 		return nil
 	case client.Terminal(job):
-		return notStarted{failure.WithSteps(failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results; see: rc why %[1]s", job.ID)),
-			"Show the reason: rc why "+job.ID)}
+		return notStarted{failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results", job.ID),
+			suggest.RC("Show the reason", "why", job.ID))}
 	}
-	return notStarted{failure.WithSteps(failure.NotFound(fmt.Sprintf("job %s has not started yet, so it has no results; see: rc why %[1]s", job.ID)),
-		"Show why it waits: rc why "+job.ID, "Wait for it: rc wait "+job.ID)}
+	return notStarted{failure.NotFound(fmt.Sprintf("job %s has not started yet, so it has no results", job.ID),
+		suggest.RC("Show why it waits", "why", job.ID), suggest.RC("Wait for it", "wait", job.ID))}
 }
 
 // notStarted is the error for a job or an array that has no results because no program has run.
@@ -288,11 +289,11 @@ func (l *List) finish(r *reader, q Query) (*List, error) {
 		if v, found := l.volumes.At(l.path); found {
 			return nil, NotInVolume(l.ID, v, l.path)
 		}
-		if advice := describe.OneJobAdvice("files", l.ID, l.path); advice != "" {
-			return nil, failure.NotFound(advice)
+		if advice, areIDs := describe.OneJobAdvice("files", l.ID, l.path); areIDs {
+			return nil, failure.NotFound(advice.Text, advice.Steps...)
 		}
-		return nil, failure.WithSteps(failure.NotFound(fmt.Sprintf("%s has no results at %.100q; use a path relative to the job's directory, not a pattern; list all: rc files %[1]s", l.ID, l.path)),
-			"List all results: rc files "+l.ID)
+		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; use a path relative to the job's directory, not a pattern", l.ID, l.path),
+			suggest.RC("List all results", "files", l.ID))
 	}
 	if l.Files == nil {
 		l.Files = []File{} // not null in JSON
@@ -343,8 +344,8 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (_ *List
 		return m.StartedAt == nil && (m.Work == nil || len(m.Work.Hosts) == 0)
 	})
 	if len(members) == 0 {
-		return nil, notStarted{failure.WithSteps(failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results; see: rc describe %[1]s", id)),
-			"Show the array: rc describe "+id)}
+		return nil, notStarted{failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no results", id),
+			suggest.RC("Show the array", "describe", id))}
 	}
 	l := &List{ID: id, path: q.Path}
 	left := array.Array.Size - len(members)
@@ -422,7 +423,7 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 	}
 	for i, err := range failed {
 		if err != nil {
-			text := failure.Of(err).Message
+			text := failure.Of(err).Message.Text
 			shared := sharedWarning{text: text}
 			if e, ok := errors.AsType[*unlisted](err); ok {
 				shared = e.shared

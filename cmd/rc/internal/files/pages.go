@@ -286,7 +286,7 @@ func whyUnlisted(host *wire.HostFiles) error {
 	case host.Deleted != "":
 		return deletedError(host.Deleted)
 	case host.Refused != nil && host.Refused.Code == codeHostSilent:
-		return &client.APIError{Status: http.StatusConflict, Code: codeHostSilent, Message: host.Refused.Message}
+		return &client.APIError{Status: http.StatusConflict, Code: codeHostSilent, Message: host.Refused.Message, Steps: host.Refused.Steps}
 	}
 	return nil
 }

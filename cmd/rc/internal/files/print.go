@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -184,9 +185,9 @@ func (l *List) groupedWarnings() (lines []string) {
 	return append(lines, members.Lines()...)
 }
 
-// CopyCommand returns the rc cp command that downloads f without overwriting a local file. It must
+// CopyStep returns the rc cp command that downloads f without overwriting a local file. It must
 // not be called on an array's list.
-func (l *List) CopyCommand(f *File) string {
+func (l *List) CopyStep(label string, f *File) suggest.Step {
 	name := f.Path
 	if cwd := path.Clean(l.job.Cwd); cwd != "." {
 		var below bool
@@ -194,5 +195,5 @@ func (l *List) CopyCommand(f *File) string {
 			name = strings.Repeat("../", strings.Count(cwd, "/")+1) + f.Path
 		}
 	}
-	return "rc cp --no-clobber " + textfmt.ShellWord(l.ID+":"+name) + " ."
+	return suggest.RC(label, "cp", "--no-clobber", l.ID+":"+name, ".")
 }

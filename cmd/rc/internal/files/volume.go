@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -286,6 +287,6 @@ func (l *List) VolumeHint() string {
 // NotInVolume returns the error for a path that matches no files in volume v. id is the job ID or
 // array ID.
 func NotInVolume(id string, v model.Volume, name string) error {
-	return failure.NotFound(fmt.Sprintf("volume %q has no files at %.100q; name a file or a directory, not a pattern. List: rc files %s %s",
-		v.Path, name, id, textfmt.ShellWord(v.Path)))
+	return failure.NotFound(fmt.Sprintf("volume %q has no files at %.100q; name a file or a directory, not a pattern", v.Path, name),
+		suggest.RC("List", "files", id, v.Path))
 }

@@ -22,7 +22,6 @@ import (
 	"rcd/internal/clock"
 	"rcd/internal/net/httpstream"
 	"rcd/internal/text/oldtext"
-	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -108,7 +107,7 @@ func (s *Service) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
 		panic(http.ErrAbortHandler) // an empty response would look like a success
 	}
-	status, e := http.StatusBadGateway, wire.Error{Code: wire.CodeRequestCut, Message: textfmt.StepsInline(failure.Text(err))}
+	status, e := http.StatusBadGateway, wire.Error{Code: wire.CodeRequestCut, Message: failure.Text(err)}
 	if errors.Is(err, client.ErrUnreachable) && !errors.Is(err, client.ErrRequestCut) {
 		status, e.Code = http.StatusServiceUnavailable, wire.CodeNoLeader
 	}

@@ -10,6 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -76,10 +77,11 @@ func (r *Tracker) reportRelated(ctx context.Context, job *wire.Job) {
 		id = r.Array.ID
 	}
 	if !earlier.ended {
-		r.emit(Warning{Text: fmt.Sprintf("%s has not ended (%s), so %s is a duplicate. "+textfmt.Step+"To keep only the new one: rc kill %[1]s", earlier.id, earlier.state, id)})
+		r.emit(Warning(suggest.Textf("%s has not ended (%s), so %s is a duplicate", earlier.id, earlier.state, id).
+			With(suggest.RC("To keep only the new one", "kill", earlier.id))))
 	}
-	if text := r.repeatsText(ctx, id); text != "" {
-		r.emit(Warning{Text: text})
+	if repeats := r.repeatsText(ctx, id); !repeats.IsZero() {
+		r.emit(Warning(repeats))
 	}
 	r.reportSteps(ctx, id)
 }
@@ -99,40 +101,41 @@ func (r *Tracker) reportSteps(ctx context.Context, newID string) {
 	}
 }
 
-// repeatsText returns the message about the other repeats of the earlier job or array, or "".
-func (r *Tracker) repeatsText(ctx context.Context, newID string) string {
+// repeatsText returns the message about the other repeats of the earlier job or array, if any.
+func (r *Tracker) repeatsText(ctx context.Context, newID string) suggest.Message {
 	if r.again.repairedBy != "" {
 		return r.repairText(ctx, newID)
 	}
 	// With a known request ID, the new job is among them.
 	others := slices.DeleteFunc(slices.Clone(r.again.earlier.repeatedBy), func(id string) bool { return id == newID })
 	if len(others) == 0 {
-		return ""
+		return suggest.Message{}
 	}
 	last, err := r.readSubmitted(ctx, others[len(others)-1])
 	if err != nil {
-		return ""
+		return suggest.Message{}
 	}
-	text := fmt.Sprintf("%s was already resubmitted as %s (%s)", last.repeats, last.id, last.state)
+	text := suggest.Textf("%s was already resubmitted as %s (%s)", last.repeats, last.id, last.state)
 	if !last.ended {
-		text += ". To keep only " + newID + ": rc kill " + last.id
+		return text.With(suggest.RC("To keep only "+newID, "kill", last.id))
 	}
 	return text
 }
 
 // repairText returns the message for a --failed that runs jobs which an earlier --failed has run. It is no refusal,
 // because scripts repeat the command until it succeeds.
-func (r *Tracker) repairText(ctx context.Context, newID string) string {
+func (r *Tracker) repairText(ctx context.Context, newID string) suggest.Message {
 	text := fmt.Sprintf("the failed jobs of %s were already resubmitted as %s", r.again.earlier.id, r.again.repairedBy)
 	last, err := r.readSubmitted(ctx, r.again.repairedBy)
 	if err == nil {
 		text += " (" + last.state + ")"
 	}
-	text += ", and " + newID + " runs all of them again. "
+	text += ", and " + newID + " runs all of them again"
 	if last.failed() && describe.IsArrayID(last.id) {
-		return text + fmt.Sprintf(textfmt.Step+"To run only the rest: rc kill %s; rc again %s --failed%s", newID, last.id, r.ResumeFlag(ctx, last.id))
+		rest := r.AgainStep(ctx, "", last.id, "--failed")
+		return suggest.Text(text).With(suggest.RC("To run only the rest", "kill", newID).And(rest))
 	}
-	return text + textfmt.Step + "To stop it: rc kill " + newID
+	return suggest.Text(text).With(suggest.RC("To stop it", "kill", newID))
 }
 
 // cancelledSteps returns the user's jobs that were cancelled because of the earlier job, also through other steps,

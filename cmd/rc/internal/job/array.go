@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/internal/clock"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -39,19 +40,19 @@ func (r *Tracker) send(ctx context.Context, o client.SubmitOptions) (_ *wire.Job
 // undoArray is undoSubmit for an array whose submit has an unknown outcome.
 func (r *Tracker) undoArray(ctx context.Context, o client.SubmitOptions, why string, code int) error {
 	if _, err := r.send(ctx, o); err != nil || r.Array == nil {
-		return r.abort(code, fmt.Sprintf("%sthe array may have been submitted. "+textfmt.Step+"Check: rc jobs --submitter %s", why, textfmt.ShellWord(r.Submitter)))
+		return r.abort(code, suggest.Text(why+"the array may have been submitted").With(suggest.RC("Check", "jobs", "--submitter", r.Submitter)))
 	}
-	return r.abort(code, why+r.StopArray(ctx, r.Array.ID))
+	return r.abort(code, r.StopArray(ctx, r.Array.ID).Within(why, ""))
 }
 
 // StopArray stops an array after an interruption, updates r.Array, and returns a message about the result.
-func (r *Tracker) StopArray(ctx context.Context, id string) string {
+func (r *Tracker) StopArray(ctx context.Context, id string) suggest.Message {
 	stopped, err := r.Client.KillArray(ctx, id, r.Submitter)
 	switch {
 	case errors.Is(err, client.ErrNotCancellable):
-		return fmt.Sprintf("array %s had already ended. "+textfmt.Step+"Results: rc describe %[1]s", id)
+		return suggest.Text("array " + id + " had already ended").With(suggest.RC("Results", "describe", id))
 	case err != nil:
-		return fmt.Sprintf("could not stop array %s: %s. "+textfmt.Step+"Stop: rc kill %[1]s", id, failure.Text(err))
+		return suggest.Textf("could not stop array %s: %s", id, failure.Text(err)).With(suggest.RC("Stop", "kill", id))
 	}
 	r.Array = stopped
 	return describe.ArrayStop(stopped)
@@ -90,7 +91,7 @@ func (r *Tracker) checkRepeatedArray() {
 	first, _ := model.ParseArrayID(r.Array.ID)
 	switch job, err := r.Client.Job(r.ctx, model.JobID(first)); {
 	case failure.IsOverload(err):
-		r.warnOfSkippedCheck("array "+r.Array.ID+" was submitted earlier with this request ID and other files", "rc describe "+r.Array.ID)
+		r.warnOfSkippedCheck("array "+r.Array.ID+" was submitted earlier with this request ID and other files", suggest.RC("Check", "describe", r.Array.ID))
 	case err == nil && job.Bundle != nil && job.Bundle.ID != r.bundle.ID:
 		r.emit(Warning{Text: fmt.Sprintf("array %s was submitted earlier with this request ID, and uses the files uploaded then", r.Array.ID)})
 	}
@@ -303,6 +304,5 @@ func NoArray(id string) error {
 	if !describe.IsArrayID(id) {
 		return nil
 	}
-	return failure.WithSteps(&failure.Usage{Text: fmt.Sprintf("%s is an array, and this command needs a job; list its jobs with rc jobs %[1]s", id)},
-		"List its jobs: rc jobs "+id)
+	return failure.Misuse(suggest.Text(id + " is an array, and this command needs a job").With(suggest.RC("List its jobs", "jobs", id)))
 }

@@ -22,6 +22,8 @@ import (
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/bundle/pack"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -133,7 +135,7 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	r.begun = r.begun.Add(time.Since(begun))
 	switch {
 	case err != nil && r.interrupted():
-		return r.abort(failure.ExitInterrupted, "interrupted; nothing was submitted"+r.holdContinues())
+		return r.abort(failure.ExitInterrupted, suggest.Text("interrupted; nothing was submitted"+r.holdContinues()))
 	case errors.Is(err, client.ErrBundleNoRoom), errors.Is(err, pack.ErrTooLarge):
 		err = r.fallBack(o, err)
 	}
@@ -158,7 +160,7 @@ func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 	}
 	switch err := check(overload.Optional(ctx), o); {
 	case errors.Is(err, client.ErrUnreachable) && ctx.Err() != nil && !r.interrupted():
-		return r.abort(failure.ExitDeadline, "no controller accepted the job within "+model.FormatDuration(r.Timeout)+"; nothing was submitted")
+		return r.abort(failure.ExitDeadline, suggest.Textf("no controller accepted the job within %s; nothing was submitted", model.FormatDuration(r.Timeout)))
 	case failure.IsOverload(err):
 		return nil
 	default:
@@ -167,15 +169,15 @@ func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 }
 
 // rejection builds the error that a controller would return for the submission.
-func rejection(code, message string) error {
-	return &client.APIError{Status: http.StatusBadRequest, Code: code, Message: message}
+func rejection(code, message string, next ...suggest.Step) error {
+	return &client.APIError{Status: http.StatusBadRequest, Code: code, Message: suggest.Text(message).With(next...).String(), Steps: next}
 }
 
 func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) error {
 	for id := range strings.SplitSeq(o.DeviceID, ",") {
 		id = strings.TrimSpace(id)
 		if _, err := r.Client.Describe(ctx, id); failure.CodeOf(err) == failure.ExitNotFound {
-			return rejection("unknown_device", failure.Of(err).Message)
+			return rejection("unknown_device", failure.Of(err).Message.Text, failure.Of(err).Message.Steps...)
 		} else if err != nil {
 			return err
 		}
@@ -205,7 +207,7 @@ func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) err
 	case r.AnyGPU || o.Count > 1 || o.Hosts > 1:
 		return nil // the submission falls back to any device, or reports the device count
 	}
-	return rejection(failure.CodeNoMatch, fmt.Sprintf("no registered device matches %q; see: rc devices", o.Selector))
+	return rejection(failure.CodeNoMatch, fmt.Sprintf("no registered device matches %q", o.Selector), steps.ListDevices)
 }
 
 // storeUnchanged snapshots and uploads the project, and starts over if a file changes in between.
@@ -215,7 +217,7 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) er
 	options := pack.Options{
 		IndexDir: pack.UserIndexDir(),
 		Check:    func(files, bytes int64) error { return cmp.Or(placed(), r.checkSize(files, bytes)) },
-		Note:     func(line string) { r.emit(Warning{Text: line}) },
+		Note:     r.warnOfFile,
 		Progress: func(done, total int64) {
 			r.progress(filecopy.Progress{Step: stepReading, Done: done, Sent: done, Total: total})
 		},
@@ -320,10 +322,11 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	// A controller's message ends with its own remedy.
 	refusal, refused := errors.AsType[*client.APIError](reason)
 	hasRemedy := refused && refusal.Node != ""
-	advice := ""
+	var advice []suggest.Step
 	if r.listed != nil {
 		advice = r.advisor(o).ForSize(r.listed)
 	}
+	advice = append(advice, f.Message.Steps...)
 	// Check for features that a direct copy to one host cannot support.
 	needs := ""
 	switch {
@@ -347,15 +350,15 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "with a relative working directory"
 	}
 	if needs != "" {
-		text := fmt.Sprintf("a job %s needs its files stored in the cluster, but %s", needs, f.Message)
+		text := fmt.Sprintf("a job %s needs its files stored in the cluster, but %s", needs, f.Message.Text)
 		if !hasRemedy {
 			text += "; exclude large files in .rcignore, or use a volume"
 		}
-		return &failure.State{Exit: failure.ExitUsage, Code: f.Code, Text: WithAdvice(text, advice)}
+		return &failure.State{Exit: failure.ExitUsage, Code: f.Code, Text: text, Steps: advice}
 	}
-	text := f.Message + "; "
+	text := f.Message.Text + "; "
 	if hasRemedy {
-		text = f.Message + ". For this job, "
+		text = f.Message.Text + ". For this job, "
 	}
 	text += "the files will be copied once the job is assigned a device, so keep rc running and do not edit them until then"
 	if o.Retries > 0 {
@@ -365,7 +368,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		text += "; " + otherPath
 	}
 	r.bundle, r.Copies = nil, true
-	r.emit(Warning{Text: WithAdvice(text, advice)})
+	r.emit(Warning{Text: text, Steps: advice})
 	return nil
 }
 

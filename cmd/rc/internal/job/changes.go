@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // This file refuses a job that would not read the files that the user expects, and remembers the
@@ -25,9 +25,9 @@ const ignoredRetention = 90 * 24 * time.Hour
 
 // change is a difference between the user's files and those that the job would read.
 type change struct {
-	key     string   // identifies this exact difference; another edit of the same file gives another key
-	text    string   // what differs, as one sentence without a period
-	choices []string // "Label that says what it discards: command", the harmless one first
+	key     string         // identifies this exact difference; another edit of the same file gives another key
+	text    string         // what differs, as one sentence without a period
+	choices []suggest.Step // the harmless one first; each label says what the step discards
 	// parts divides a change that covers too many files for a key each. A part has one or more IDs
 	// without spaces. The change is ignored if each part has an ID that was ignored under this key.
 	parts [][]string
@@ -51,14 +51,15 @@ func (r *Tracker) checkChanges(changes []change) error {
 	if len(fresh) == 0 || r.IgnoreChanges {
 		return nil
 	}
-	var texts, harmless, others []string
+	var texts []string
+	var harmless, others []suggest.Step
 	for _, c := range fresh {
 		if !slices.Contains(texts, c.text) {
 			texts = append(texts, c.text)
 		}
 		for i, choice := range c.choices {
 			switch {
-			case slices.Contains(harmless, choice), slices.Contains(others, choice):
+			case slices.ContainsFunc(harmless, choice.Equal), slices.ContainsFunc(others, choice.Equal):
 			case i == 0:
 				harmless = append(harmless, choice)
 			default:
@@ -70,8 +71,8 @@ func (r *Tracker) checkChanges(changes []change) error {
 	if r.Tool {
 		how = `add "ignore_changes":true`
 	}
-	steps := slices.Concat(harmless, others, []string{"Submit anyway, and ignore these changes from now on: " + how})
-	return &failure.State{Exit: failure.ExitUsage, Code: CodeFilesDiffer, Text: strings.Join(texts, "; ") + ". " + textfmt.Steps(steps...)}
+	steps := slices.Concat(harmless, others, suggest.AdviceList("Submit anyway, and ignore these changes from now on: "+how))
+	return &failure.State{Exit: failure.ExitUsage, Code: CodeFilesDiffer, Text: strings.Join(texts, "; "), Steps: steps}
 }
 
 // ignoredPath returns the file that marks a change as ignored, and lists the IDs of its parts, or ""

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/suggest"
 )
 
 // newChangesProject returns a project whose user has an empty cache.
@@ -35,17 +36,19 @@ func submitChanges(project string, ignore bool, keys ...string) error {
 func TestOneRefusalHasAllChangesAndTheHarmlessChoicesFirst(t *testing.T) {
 	for tool, wayPast := range map[bool]string{false: "--ignore-changes", true: `"ignore_changes":true`} {
 		r := &Tracker{Files: newChangesProject(t), Tool: tool}
-		r.addChanges([]change{{key: "a", text: "out differs", choices: []string{"Keep both: rc fetch j-1", "Discard: rc volume clear out"}}})
-		err := r.checkChanges([]change{{key: "b", text: "data differs", choices: []string{"Update: rc volume sync data"}}})
+		r.addChanges([]change{{key: "a", text: "out differs", choices: []suggest.Step{
+			suggest.RC("Keep both", "fetch", "j-1"), suggest.RC("Discard", "volume", "clear", "out"),
+		}}})
+		err := r.checkChanges([]change{{key: "b", text: "data differs", choices: []suggest.Step{suggest.RC("Update", "volume", "sync", "data")}}})
 		if err == nil {
 			t.Fatal("got no refusal")
 		}
 		got := failure.Of(err)
-		if got.Code != "files_differ" || failure.CodeOf(err) != 2 || !strings.HasPrefix(got.Message, "out differs; data differs") {
+		if got.Code != "files_differ" || failure.CodeOf(err) != 2 || !strings.HasPrefix(got.Message.Text, "out differs; data differs") {
 			t.Errorf("got %q with exit code %d: %s", got.Code, failure.CodeOf(err), got.Message)
 		}
 		var commands []string
-		steps := got.NextSteps("run")
+		steps := failure.ForPrograms(got.NextSteps())
 		for _, step := range steps {
 			commands = append(commands, step.Command)
 		}

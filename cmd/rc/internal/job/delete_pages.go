@@ -110,7 +110,7 @@ func (c Cluster) requestPage(ctx context.Context, page wire.DeletionPage, ids []
 	for i, d := range result.Deletions {
 		all[i].ResultsDeletion = wire.ResultsDeletion{JobID: ids[i], Hosts: d.Hosts, Purge: result.Purge}
 		if d.Refused != nil {
-			all[i].refused = &client.APIError{Status: d.Status, Code: d.Refused.Code, Message: d.Refused.Message}
+			all[i].refused = &client.APIError{Status: d.Status, Code: d.Refused.Code, Message: d.Refused.Message, Steps: d.Refused.Steps}
 		}
 	}
 	return all, nil

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/filecopy"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -17,6 +18,14 @@ import (
 // Event is something that happens while an operation continues: one of the types of this file. String
 // returns it as one message, which can contain control characters from other users.
 type Event interface{ String() string }
+
+// MessageOf returns the text of an event, with its next steps.
+func MessageOf(e Event) suggest.Message {
+	if e, ok := e.(interface{ Message() suggest.Message }); ok {
+		return e.Message()
+	}
+	return suggest.Text(e.String())
+}
 
 // Matched means that a prefix has selected a device.
 type Matched struct{ What, ID, Prefix string }
@@ -55,13 +64,16 @@ func (e Queued) String() string {
 // Waiting is a new reason or latest start of a queued job. View has at least one reason.
 type Waiting struct{ View *wire.JobView }
 
-func (e Waiting) String() string {
+func (e Waiting) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e Waiting) Message() suggest.Message {
 	w := e.View.Waiting
 	why := describe.WhyItWaits(w.Reasons)
 	if describe.Unservable(w.Reasons) {
-		return why
+		return suggest.Text(why)
 	}
-	return fmt.Sprintf("%s; %s%s", why, describe.LatestStart(w.ExpectedStart), describe.OwnHolder(e.View))
+	return suggest.Text(why + "; " + describe.LatestStart(w.ExpectedStart)).With(describe.OwnHolder(e.View)...)
 }
 
 // Assigned means that a job or a hold has its devices.
@@ -140,9 +152,12 @@ func (e HostFailed) String() string {
 }
 
 // Warning means that the job may not do what the user expects. Programs must receive it, too.
-type Warning struct{ Text string }
+type Warning suggest.Message
 
-func (e Warning) String() string { return "warning: " + e.Text }
+func (e Warning) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e Warning) Message() suggest.Message { return suggest.Message(e).Within("warning: ", "") }
 
 // Tip wraps an event that explains a rule. A person needs to see it only once for each Topic.
 type Tip struct {
@@ -150,10 +165,16 @@ type Tip struct {
 	Topic []string
 }
 
-// CopyNote is a message of the copy of files.
-type CopyNote struct{ Text string }
+// Message returns the event with its steps.
+func (e Tip) Message() suggest.Message { return MessageOf(e.Event) }
 
-func (e CopyNote) String() string { return e.Text }
+// CopyNote is a message of the copy of files.
+type CopyNote suggest.Message
+
+func (e CopyNote) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e CopyNote) Message() suggest.Message { return suggest.Message(e) }
 
 // Copied means that the host has the files, and the job can start.
 type Copied struct {
@@ -326,10 +347,13 @@ type HoldContinues struct {
 	Session time.Duration // 0: until its time limit
 }
 
-func (e HoldContinues) String() string {
+func (e HoldContinues) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e HoldContinues) Message() suggest.Message {
 	until := "continues until its time limit"
 	if e.Session > 0 {
 		until = "ends within " + human.Duration(e.Session)
 	}
-	return fmt.Sprintf("it %s. "+textfmt.Step+"Release: rc release %s", until, e.JobID)
+	return suggest.Text("it " + until).With(suggest.RC("Release", "release", e.JobID))
 }

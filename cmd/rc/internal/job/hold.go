@@ -2,14 +2,13 @@ package job
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -53,10 +52,11 @@ func (r *Tracker) WatchHold(untilRunning bool) error {
 	case err != nil && r.interrupted():
 		return r.Interrupt()
 	case err != nil && r.Session > 0:
-		return r.abort(failure.CodeOf(err), failure.Text(err), r.sessionEnd("hold")+". "+textfmt.Step+"Check: rc describe "+id)
+		return r.abort(failure.CodeOf(err), failure.Message(err), suggest.Text(r.sessionEnd("hold")).With(suggest.RC("Check", "describe", id)))
 	case err != nil:
-		return r.abort(failure.CodeOf(err), failure.Text(err),
-			fmt.Sprintf("hold %s continues without rc. "+textfmt.Step+"Wait for it: rc wait %s"+textfmt.Step+"Release: rc release %s", id, id, id))
+		return r.abort(failure.CodeOf(err), failure.Message(err),
+			suggest.Text("hold "+id+" continues without rc").
+				With(suggest.RC("Wait for it", "wait", id), suggest.RC("Release", "release", id)))
 	}
 	return nil
 }

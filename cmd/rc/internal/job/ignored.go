@@ -14,6 +14,7 @@ import (
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
 	"rcd/internal/jobenv/script"
+	"rcd/internal/text/suggest"
 )
 
 // This file warns before a submission whose command refers to files that are not sent.
@@ -36,9 +37,10 @@ func (r *Tracker) warnOfIgnoredPaths(tree *worktree.Tree, o client.SubmitOptions
 	}
 	advisor := r.advisor(o)
 	for _, name := range names {
-		if advice := advisor.ForIgnored(tree, name, "Send it"); !slices.Contains(advised, advice) {
+		steps := advisor.ForIgnored(tree, name, "Send it")
+		if advice := suggest.Steps(steps...).String(); !slices.Contains(advised, advice) {
 			advised = append(advised, advice)
-			r.emit(Warning{Text: fmt.Sprintf("%q is ignored, so the job will not receive it. %s", name, advice)})
+			r.emit(Warning{Text: fmt.Sprintf("%q is ignored, so the job will not receive it", name), Steps: steps})
 		}
 	}
 }
@@ -51,7 +53,7 @@ func (r *Tracker) nameEnvironments(tree *worktree.Tree, mentioned []string, o cl
 		isUsed := slices.ContainsFunc(mentioned, func(name string) bool { return bundle.Within(name, dir) && mirror.IsLeft(tree, name) })
 		isReplaced := o.Setup != "" && path.Base(dir) == ".venv"
 		if isUsed && !isReplaced {
-			r.emit(Warning{Text: mirror.EnvironmentAdvice(tree.Dir, dir)})
+			r.emit(Warning(mirror.EnvironmentAdvice(tree.Dir, dir)))
 			continue
 		}
 		note := CopyNote{Text: fmt.Sprintf("not uploading %q, which is a local Python environment", dir)}

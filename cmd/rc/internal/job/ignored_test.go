@@ -42,7 +42,7 @@ func TestASubmissionWarnsAboutIgnoredPathsInItsCommand(t *testing.T) {
 	} {
 		var got []string
 		r := &Tracker{Mirror: !c.plain, Members: &client.ArrayOptions{Each: []wire.Axis{{Name: "job", Values: []string{"j-2"}}}}}
-		r.Events = func(e Event) { got = append(got, strings.Split(e.(Warning).Text, "'")[1]) }
+		r.Events = func(e Event) { got = append(got, e.(Warning).Steps[0].Args[1]) }
 		c.options.Command = []string{"sh", "-c", c.line}
 		r.warnOfIgnoredPaths(tree, c.options)
 		if strings.Join(got, " ") != c.want {

@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -74,17 +76,16 @@ func (r *Tracker) warnOfOwnDirectory(in *wire.Job, o client.SubmitOptions) {
 		return
 	}
 	id := cmp.Or(in.HeldAfter, in.ID)
-	command, words := "rc exec "+id, human.WholeCommand(o.Command)
-	if words != human.Clean(words) { // a message cannot have several lines
-		words = ""
+	args, line := []string{"exec", id}, human.WholeCommand(o.Command)
+	repeatable := line != "" && line == human.Clean(line) // a message cannot have several lines
+	if r.Stdio == StdioTTY || !repeatable {
+		args = append(args, "--tty")
 	}
-	if r.Stdio == StdioTTY || words == "" {
-		command += " --tty"
+	if repeatable {
+		args = slices.Concat(args, []string{"--"}, o.Command)
 	}
-	if words != "" {
-		command += " -- " + words
-	}
-	r.emit(Warning{Text: fmt.Sprintf("the command starts in a new directory, without the files that %s wrote. "+textfmt.Step+"To use those files: %s", id, command)})
+	r.emit(Warning(suggest.Text("the command starts in a new directory, without the files that " + id + " wrote").
+		With(suggest.RC("To use those files", args...))))
 }
 
 // Enter makes o a job inside a hold or another job.
@@ -149,11 +150,12 @@ func (r *Tracker) holdOnDevice(device string) (string, error) {
 	case len(mine) > 1:
 		return "", &failure.Usage{Text: fmt.Sprintf("%s has several holds in the queue (%s); use the ID of one", device, strings.Join(mine[:min(len(mine), MaxNamed)], ", "))}
 	case holder == "" && r.ForSSH:
-		return "", failure.WithSteps(failure.NotFound(fmt.Sprintf("%s has no hold on %s; reserve the device for the session: rc ssh %s --ttl 1h", r.Submitter, device, device)),
-			"Reserve the device for the session: rc ssh "+textfmt.ShellWord(device)+" --ttl 1h")
+		return "", failure.NotFound(fmt.Sprintf("%s has no hold on %s", r.Submitter, device),
+			suggest.RC("Reserve the device for the session", "ssh", device, "--ttl", "1h"))
 	case holder == "":
-		return "", failure.WithSteps(failure.NotFound(fmt.Sprintf("%s has no hold on %s; reserve the device first: rc hold %s --ttl 1h --reason TEXT", r.Submitter, device, device)),
-			"Show how to reserve the device: rc hold --help")
+		return "", failure.NotFound(fmt.Sprintf("%s has no hold on %s", r.Submitter, device),
+			suggest.Template("Reserve the device first", "hold", device, "--ttl", "1h", "--reason", "TEXT"),
+			suggest.RC("Show how to reserve it", "hold", "--help"))
 	case holder == r.Submitter:
 		return d.JobID, nil
 	}
@@ -165,7 +167,7 @@ func (r *Tracker) AwaitHold(hold *wire.JobView, noWait bool) error {
 	job := &hold.Job
 	if job.State == "queued" {
 		if noWait {
-			return failure.Busy(r.Target + " is still queued; remove --no-wait to wait for it")
+			return failure.Busy(r.Target+" is still queued; remove --no-wait to wait for it", steps.ShowQueue)
 		}
 		r.emit(HoldQueued{Target: r.Target})
 		ctx, cancel := r.queueContext()
@@ -175,15 +177,16 @@ func (r *Tracker) AwaitHold(hold *wire.JobView, noWait bool) error {
 		case err == nil:
 			job = held
 		case r.interrupted():
-			return r.abort(failure.ExitInterrupted, fmt.Sprintf("interrupted; nothing was submitted, %s continues", r.Target))
+			return r.abort(failure.ExitInterrupted, suggest.Textf("interrupted; nothing was submitted, %s continues", r.Target))
 		case ctx.Err() != nil:
-			return r.abort(failure.ExitDeadline, fmt.Sprintf("%s was still queued after %s; nothing was submitted", r.Target, model.FormatDuration(r.Timeout)))
+			return r.abort(failure.ExitDeadline, suggest.Textf("%s was still queued after %s; nothing was submitted", r.Target, model.FormatDuration(r.Timeout)))
 		default:
 			return err
 		}
 	}
 	if client.Terminal(job) && job.Kind != describe.KindHold && len(describe.LastHosts(job)) > 0 {
-		return failure.NotFound(fmt.Sprintf("%s has ended%s. "+textfmt.Step+"List its files: rc files %s", r.Target, describe.HowEnded(job), job.ID))
+		return failure.NotFound(r.Target+" has ended"+describe.HowEnded(job),
+			suggest.RC("List its files", "files", job.ID))
 	}
 	if client.Terminal(job) {
 		return failure.NotFound(fmt.Sprintf("%s has ended%s; reserve the device with rc hold", r.Target, describe.HowEnded(job)))

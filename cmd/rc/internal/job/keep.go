@@ -11,7 +11,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/internal/net/overload"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -39,24 +39,27 @@ type AfterKept struct {
 	Sync   string // the directory of its files on this machine; "": unknown
 }
 
-func (e AfterKept) String() string {
+func (e AfterKept) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e AfterKept) Message() suggest.Message {
 	if name := e.Failed.Service; name != "" {
-		return fmt.Sprintf(textfmt.Step+"To reuse them, fix the problem and rerun: rc service set %s"+textfmt.Step+"Release: rc service stop %[1]s", name)
+		return suggest.Steps(suggest.RC("To reuse them, fix the problem and rerun", "service", "set", name), suggest.RC("Release", "service", "stop", name))
 	}
-	label, flags := "Repeat", ""
+	again := suggest.RC("Repeat", "again", e.Failed.ID)
 	if describe.CanResume(e.Failed) {
-		flags = " --resume"
+		again.Args = append(again.Args, "--resume")
 	}
 	switch {
 	case IsBatch(e.Failed):
 	case e.Sync != "":
-		flags += " --sync " + pathWord(e.Sync)
+		again.Args = append(again.Args, "--sync", pathArgument(e.Sync))
 	case e.Failed.Bundle != nil:
-		label = "Repeat with the same code"
+		again.Label = "Repeat with the same code"
 	case e.Failed.Files:
-		flags += " --sync DIR"
+		again.Args, again.Incomplete = append(again.Args, "--sync", "DIR"), true
 	}
-	return fmt.Sprintf(textfmt.Step+"Inspect: rc ssh %[1]s"+textfmt.Step+"%[3]s: rc again %[1]s%[2]s"+textfmt.Step+"Release: rc release %[1]s", e.Failed.ID, flags, label)
+	return suggest.Steps(suggest.RC("Inspect", "ssh", e.Failed.ID), again, suggest.RC("Release", "release", e.Failed.ID))
 }
 
 // NotKept means that the devices of a failed job with --keep have not become a hold.
@@ -117,7 +120,8 @@ func (r *Tracker) reportTakeover(ctx context.Context, job *wire.Job) {
 		r.emit(TakesOver{Job: job})
 	case id == "" || job.Hold != "":
 	case r.liveHold(ctx, id) != nil:
-		r.emit(Warning{Text: fmt.Sprintf("job %s cannot take over the devices of hold %s, and is queued as usual; the hold continues. "+textfmt.Step+"Release: rc release %[2]s", job.ID, id)})
+		r.emit(Warning(suggest.Textf("job %s cannot take over the devices of hold %s, and is queued as usual; the hold continues", job.ID, id).
+			With(suggest.RC("Release", "release", id))))
 	case job.State == "queued":
 		r.emit(Warning{Text: fmt.Sprintf("hold %s has ended, so job %s is queued as usual", id, job.ID)})
 	}

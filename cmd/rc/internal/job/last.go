@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -64,7 +63,8 @@ func (c Cluster) newest(ctx context.Context, as string, holds bool) (string, err
 	case err != nil:
 		return "", err
 	case newest == nil:
-		return "", failure.NotFound(fmt.Sprintf("%s has no job for \"last\" to refer to; submit one with rc run. "+textfmt.Step+"List the jobs of all users: rc jobs", owner))
+		return "", failure.NotFound(owner+" has no job for \"last\" to refer to; submit one with rc run",
+			suggest.RC("List the jobs of all users", "jobs"))
 	case newest.Array != "":
 		return newest.Array, nil
 	}

@@ -12,6 +12,8 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -157,14 +159,12 @@ func noSuchDevice(id string, devices []wire.DeviceView) error {
 		names = append(names, d.Device.ID)
 	}
 	if advice := describe.RangeAdvice(id); advice != "" {
-		return failure.NotFound(fmt.Sprintf("no such device %q; %s", id, advice))
+		return failure.NotFound(fmt.Sprintf("no such device %q; %s", id, advice), steps.ListDevices)
 	}
 	if model.IsSlot(id) {
-		return failure.WithSteps(failure.NotFound(fmt.Sprintf("no such slot %q; list the slots with rc devices --slots", id)),
-			"List the slots: rc devices --slots")
+		return failure.NotFound(fmt.Sprintf("no such slot %q", id), suggest.RC("List the slots", "devices", "--slots"))
 	}
-	return failure.WithSteps(failure.NotFound(fmt.Sprintf("no such device %q%s; list the devices with rc devices", id, human.NearestOf(id, names))),
-		failure.ListDevices)
+	return failure.NotFound(fmt.Sprintf("no such device %q%s", id, human.NearestOf(id, names)), steps.ListDevices)
 }
 
 // MaxNamed is how many matching IDs a message contains.

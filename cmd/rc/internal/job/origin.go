@@ -233,15 +233,18 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	}
 }
 
-// pathWord returns a result of realpath.Of as a word for the user's shell: relative, if that is shorter.
-func pathWord(path string) string {
+// pathWord is pathArgument, quoted for the user's shell.
+func pathWord(path string) string { return textfmt.ShellWord(pathArgument(path)) }
+
+// pathArgument returns a result of realpath.Of for a command: relative, if that is shorter.
+func pathArgument(path string) string {
 	if short, err := filepath.Rel(realpath.Of("."), path); err == nil && len(short) < len(path) {
 		path = short
 	}
 	if strings.HasPrefix(path, "-") {
 		path = "./" + path
 	}
-	return textfmt.ShellWord(filepath.ToSlash(path))
+	return filepath.ToSlash(path)
 }
 
 // read returns the present value of a secret, or "".

@@ -159,7 +159,7 @@ func TestSkippedChecksOfFilesAreReported(t *testing.T) {
 				r := overloadedFor(t, time.Hour, false, wire.Job{})
 				r.outgoing, r.Array = &mirror.Outgoing{}, &wire.Array{ID: "a-1"}
 				var got string
-				r.Events = func(e Event) { got += e.(Warning).Text }
+				r.Events = func(e Event) { got += e.(Warning).String() }
 				check(r)
 				if !strings.Contains(got, "overloaded") || !strings.Contains(got, id) {
 					t.Errorf("warning %q, want one about the overload and %s", got, id)
@@ -172,7 +172,7 @@ func TestSkippedChecksOfFilesAreReported(t *testing.T) {
 func TestAnOverloadDoesNotDropResumeFromAdvice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := wire.Job{ID: "j-1", State: "failed", Work: &wire.Work{}}
-		if r := overloadedFor(t, time.Minute, false, failed); r.ResumeFlag(r.ctx, "j-1") == "" {
+		if r := overloadedFor(t, time.Minute, false, failed); !r.CanResume(r.ctx, "j-1") {
 			t.Error("the suggested command would not resume from the checkpoint")
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/internal/jobenv/packagelist"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 const (
@@ -27,10 +27,13 @@ type PackageNote struct {
 	Topic []string
 }
 
+// Message returns the event with its steps.
+func (e PackageNote) Message() suggest.Message { return MessageOf(e.Event) }
+
 // reportPackages emits what the user should know about the local packages before a submission.
 func (r *Tracker) reportPackages() {
-	for _, text := range r.packages.Warnings {
-		r.emit(Warning{Text: text})
+	for _, warning := range r.packages.Warnings {
+		r.emit(Warning(warning))
 	}
 	if r.LocalPackages {
 		for _, note := range packageNotes(r.packages, realpath.Of(r.Files)) {
@@ -52,36 +55,36 @@ func packageNotes(plan python.PackagePlan, project string) (notes []PackageNote)
 	switch {
 	case names == nil:
 	case plan.CompareOnly != "":
-		text := "the job may lack these local packages:" + inSteps(someOf(names)) +
-			inSteps("rc does not install them, because "+plan.CompareOnly+".")
+		steps := slices.Concat(inSteps(someOf(names)), inSteps("rc does not install them, because "+plan.CompareOnly+"."))
 		if plan.AddLine != "" {
-			text += textfmt.Steps("To install them, add this line to the setup:", plan.AddLine)
+			steps = append(steps, suggest.AdviceList("To install them, add this line to the setup:", plan.AddLine)...)
 		}
 		if plan.OtherIndex {
-			text += textfmt.Steps(python.PrivateIndexAdvice)
+			steps = append(steps, python.PrivateIndexAdvice...)
 		}
-		add(Warning{Text: text}, append(names, plan.CompareOnly)...)
+		add(Warning{Text: "the job may lack these local packages:", Steps: steps}, append(names, plan.CompareOnly)...)
 	default:
-		add(CopyNote{Text: "the job also gets local packages that its setup does not list. " + inSteps("Packages: "+someOf(names))}, names...)
+		add(CopyNote{Text: "the job also gets local packages that its setup does not list", Steps: inSteps("Packages: " + someOf(names))}, names...)
 	}
 	if plan.CondaOnly != nil {
-		add(Warning{Text: "the job does not get these packages, which conda installed:" + inSteps(someOf(plan.CondaOnly)) +
-			textfmt.Steps(python.CondaAdvice)}, append([]string{"conda"}, plan.CondaOnly...)...)
+		steps := append(inSteps(someOf(plan.CondaOnly)), suggest.Advice(python.CondaAdvice))
+		add(Warning{Text: "the job does not get these packages, which conda installed:", Steps: steps}, append([]string{"conda"}, plan.CondaOnly...)...)
 	}
 	var left []string
+	var steps []suggest.Step
 	for _, p := range plan.LeftOut {
 		if !p.Declared && len(left) < maxNamed {
-			left = append(left, inSteps(p.Name+" "+p.Reason))
+			left, steps = append(left, p.Name+" "+p.Reason), append(steps, inSteps(p.Name+" "+p.Reason)...)
 		}
 	}
 	if left != nil {
-		add(Warning{Text: "the job does not get some of your local packages. " + strings.Join(left, "")}, left...)
+		add(Warning{Text: "the job does not get some of your local packages", Steps: steps}, left...)
 	}
 	return notes
 }
 
 // inSteps wraps a text into indented lines that continue a message.
-func inSteps(text string) string { return textfmt.Steps(human.Wrap(text, stepColumns)...) }
+func inSteps(text string) []suggest.Step { return suggest.AdviceList(human.Wrap(text, stepColumns)...) }
 
 // someOf lists up to maxNamed names.
 func someOf(names []string) string {

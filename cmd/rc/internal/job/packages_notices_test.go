@@ -7,7 +7,6 @@ import (
 
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/internal/jobenv/packagelist"
-	"rcd/internal/text/textfmt"
 )
 
 func TestNotesAboutPackagesFitATerminal(t *testing.T) {
@@ -22,7 +21,7 @@ func TestNotesAboutPackagesFitATerminal(t *testing.T) {
 		t.Fatalf("got %d notes, want 4", len(notes))
 	}
 	for _, note := range notes {
-		lines := strings.Split("rc: "+textfmt.StepsBelow(note.String()), "\n")
+		lines := strings.Split("rc: "+note.Message().Lines(), "\n")
 		for _, line := range lines {
 			if len(line) > 80 || len(lines) > 10 {
 				t.Errorf("one of %d lines has %d columns: %s", len(lines), len(line), line)

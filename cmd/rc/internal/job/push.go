@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/cmd/rc/internal/stored"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -48,13 +49,15 @@ func (c Cluster) FindPushTarget(ctx context.Context, name, dir, submitter string
 	case err != nil:
 		return nil, err
 	case me != "" && live.Submitter != "" && me != live.Submitter:
-		return nil, failure.Forbidden(fmt.Sprintf("%s belongs to %s, and only its owner can push to it; list your jobs with: rc ps --mine", live.ID, live.Submitter))
+		return nil, failure.Forbidden(fmt.Sprintf("%s belongs to %s, and only its owner can push to it", live.ID, live.Submitter),
+			suggest.RC("List your jobs", "ps", "--mine"))
 	case target.Job.Bundle == nil && !target.Job.Files:
-		return nil, &failure.State{Exit: failure.ExitUsage, Code: "no_project", Text: ProjectAdvice(live)}
+		return nil, failure.Refusal(failure.ExitUsage, "no_project", ProjectAdvice(live))
 	case client.Terminal(live):
-		return nil, notRunning("%s has ended; to run it again with your edits: rc again %s --sync %s", live.ID, target.Job.ID, pathWord(cmp.Or(PlaceOf(target.Job).Dir, ".")))
+		return nil, notRunning(live.ID+" has ended",
+			suggest.RC("Run it again with your edits", "again", target.Job.ID, "--sync", pathArgument(cmp.Or(PlaceOf(target.Job).Dir, "."))))
 	case live.State != model.JobRunning.String():
-		return nil, notRunning("%s has not started yet; push again when it is running, see: rc why %[1]s", live.ID)
+		return nil, notRunning(live.ID+" has not started yet; push again when it is running", suggest.RC("Show why it waits", "why", live.ID))
 	}
 	for _, rank := range stored.Ranks(view) {
 		if !client.Terminal(&rank) {
@@ -68,8 +71,8 @@ func (c Cluster) FindPushTarget(ctx context.Context, name, dir, submitter string
 	return target, err
 }
 
-func notRunning(format string, args ...any) error {
-	return &failure.State{Exit: failure.ExitFailed, Code: "not_running", Text: fmt.Sprintf(format, args...)}
+func notRunning(text string, step suggest.Step) error {
+	return failure.Refusal(failure.ExitFailed, "not_running", suggest.Text(text).With(step))
 }
 
 func (c Cluster) jobOrServiceJob(ctx context.Context, name string) (*wire.JobView, error) {
@@ -83,33 +86,34 @@ func (c Cluster) jobOrServiceJob(ctx context.Context, name string) (*wire.JobVie
 			return view, err
 		}
 	}
-	return nil, notRunning("service %s is not running; start it with: rc service start %[1]s", name)
+	return nil, notRunning("service "+name+" is not running", suggest.RC("Start it", "service", "start", name))
 }
 
 // ProjectAdvice explains how to include the project files, for a hold or job that started without
 // them.
-func ProjectAdvice(j *wire.Job) string {
+func ProjectAdvice(j *wire.Job) suggest.Message {
 	if j.Kind == model.KindHold.String() && !client.Terminal(j) {
-		return fmt.Sprintf("hold %s does not contain your project. For a shell that does, run locally: rc run --in %[1]s --mirror --tty", j.ID)
+		return suggest.Textf("hold %s does not contain your project", j.ID).
+			With(suggest.RC("For a shell that does, run locally", "run", "--in", j.ID, "--mirror", "--tty"))
 	}
-	return j.ID + " was submitted without a project; run rc init and submit another job, or use --sync or --mirror"
+	return suggest.Text(j.ID + " was submitted without a project; run rc init and submit another job, or use --sync or --mirror")
 }
 
 // pushSource returns the directory to push. It refuses to mix two projects or checkouts.
 func pushSource(j *wire.Job, typed string) (string, error) {
 	submitted, here := PlaceOf(j).Dir, realpath.Of(".")
-	text := fmt.Sprintf("%s was submitted from a different directory; to push that one: rc push %[1]s %s", j.ID, pathWord(submitted))
+	text := suggest.Text(j.ID + " was submitted from a different directory").With(suggest.RC("Push that one", "push", j.ID, pathArgument(submitted)))
 	switch {
 	case typed != "":
 		if submitted == "" || submitted == realpath.Of(typed) {
 			return realpath.Of(typed), nil
 		}
 	case submitted == "":
-		text = fmt.Sprintf("%s was not submitted from a directory on this machine; name the project's root: rc push %[1]s DIR", j.ID)
+		text = suggest.Text(j.ID + " was not submitted from a directory on this machine").With(suggest.Template("Name the project's root", "push", j.ID, "DIR"))
 	case containsDir(submitted, here), containsDir(here, submitted):
 		return submitted, nil
 	}
-	return "", &failure.State{Exit: failure.ExitUsage, Code: "different_project", Text: text}
+	return "", failure.Refusal(failure.ExitUsage, "different_project", text)
 }
 
 func containsDir(parent, dir string) bool {

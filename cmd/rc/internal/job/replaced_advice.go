@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -81,7 +82,7 @@ func (f *replacement) change() change {
 		c.key = fmt.Sprint("waiting for ", f.Job)
 		c.text = fmt.Sprintf("%s may replace %s, but this job only waits for it, and would get your older copy", f.ID, files)
 	case f.unlisted != nil:
-		c.text = fmt.Sprintf("%s may have replaced %s, and rc cannot check (%s)", f.ID, files, textfmt.Line(failure.Of(f.unlisted).Message))
+		c.text = fmt.Sprintf("%s may have replaced %s, and rc cannot check (%s)", f.ID, files, textfmt.Line(failure.Of(f.unlisted).Message.Text))
 	case f.aside:
 		c.text = fmt.Sprintf("%s %s %s, but its results are in %[1]s/, so this job would get your older copy", f.ID, verb, files)
 	default:
@@ -92,8 +93,9 @@ func (f *replacement) change() change {
 
 // choicesFor returns the ways to give the job the newer files. A fetch overwrites the local
 // version, which may be the only copy, so it is never the first choice without a backup.
-func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replacement) []string {
-	var ids, fetches []string
+func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replacement) []suggest.Step {
+	var ids []string
+	var fetches [][]string
 	// --from may have to wait in the queue, so services, --no-wait and jobs in a hold cannot use it.
 	inherits := r.hold == "" && r.Service == nil && !o.NoWait
 	effect := "overwriting your older copy"
@@ -103,23 +105,24 @@ func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replace
 		inherits = inherits && f.remains && isSource(f.state) && !slices.ContainsFunc(f.names, f.deletes)
 		switch {
 		case f.isUnfinished():
-			fetches = append(fetches, "rc wait --fetch "+f.ID)
+			fetches = append(fetches, []string{"rc", "wait", "--fetch", f.ID})
 		case f.aside || u.conflictsWith(f.earlierJob, f.names):
-			fetches = append(fetches, "rc fetch "+f.ID+" --force")
+			fetches = append(fetches, []string{"rc", "fetch", f.ID, "--force"})
 			effect = "overwriting your older copy and moving conflicting files to .rc/displaced"
 		default:
-			fetches = append(fetches, "rc fetch "+f.ID)
+			fetches = append(fetches, []string{"rc", "fetch", f.ID})
 		}
 	}
-	jobs, fetch := strings.Join(ids, ", "), strings.Join(fetches, " && ")
+	jobs := strings.Join(ids, ", ")
 	if slices.ContainsFunc(found, func(f *replacement) bool { return f.unlisted != nil }) {
 		jobs += " once the host responds"
 	}
-	choices := []string{fmt.Sprintf("Back up your copy, then fetch %s: %s && %s", jobs, r.backupCommand(u, found), fetch)}
+	fetch := suggest.Sequence("Fetch "+jobs+", "+effect, fetches...)
+	choices := []suggest.Step{suggest.Run("Back up your copy, then fetch "+jobs, r.backupCommand(u, found)...).And(fetch)}
 	if r.again != nil && r.Files == "" { // a fetch would not change the rerun's files
-		choices[0] += " && rc again " + r.again.ID + " --mirror"
+		choices[0] = choices[0].And(suggest.RC("", "again", r.again.ID, "--mirror"))
 	} else {
-		choices = append(choices, fmt.Sprintf("Fetch %s, %s: %s", jobs, effect, fetch))
+		choices = append(choices, fetch)
 	}
 	if r.again != nil { // its --from replaces the earlier values
 		ids = slices.Concat(r.again.sources, ids)
@@ -132,14 +135,14 @@ func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replace
 			option = strings.Join(ids, ", ") + ` to the "from" argument`
 		}
 		// The backup stays ahead of the plain fetch, because a program may run the first choice with a command.
-		choices = slices.Insert(choices, 0, fmt.Sprintf("Use the results of %s, and keep your copy: add %s", jobs, option))
+		choices = slices.Insert(choices, 0, suggest.Advice(fmt.Sprintf("Use the results of %s, and keep your copy: add %s", jobs, option)))
 	}
 	return choices
 }
 
 // backupCommand returns a command that archives the outdated files where no job receives them. It
 // appends to the archive, so that repeating it after the fetch loses nothing.
-func (r *Tracker) backupCommand(u *upload, found []*replacement) string {
+func (r *Tracker) backupCommand(u *upload, found []*replacement) []string {
 	paths := map[string]bool{}
 	for _, f := range found {
 		for _, name := range f.names {
@@ -159,16 +162,16 @@ func (r *Tracker) backupCommand(u *upload, found []*replacement) string {
 		}
 		paths = tops
 	}
-	word := pathWord
+	word := pathArgument
 	if r.UnknownDirectory {
-		word = func(name string) string { return textfmt.ShellWord(filepath.ToSlash(name)) }
+		word = filepath.ToSlash
 	}
 	name := "before-" + found[len(found)-1].ID + ".tar"
 	archive := u.dir + "." + name
 	if mirror.Exists(u.dir) {
 		archive = filepath.Join(u.dir, worktree.RecordDir, name)
 	}
-	words := []string{"tar -rf", word(archive)}
+	words := []string{"tar", "-rf", word(archive)}
 	if dir := word(u.dir); dir != "." {
 		words = append(words, "-C", dir)
 	}
@@ -176,7 +179,7 @@ func (r *Tracker) backupCommand(u *upload, found []*replacement) string {
 		if strings.ContainsAny(name[:1], "-@") { // tar would not read it as a file
 			name = "./" + name
 		}
-		words = append(words, textfmt.ShellWord(name))
+		words = append(words, name)
 	}
-	return strings.Join(words, " ")
+	return words
 }

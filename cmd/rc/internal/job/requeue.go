@@ -9,6 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -43,8 +44,8 @@ func (c Cluster) requeueArray(ctx context.Context, id, submitter string) (text s
 		return "", err
 	}
 	if state := list.Array.State; state != wire.ArrayQueued && state != wire.ArrayRunning {
-		return "", &failure.State{Exit: failure.ExitFailed, Code: codeNotRequeueable,
-			Text: fmt.Sprintf("array %s has already ended (%s); to run it as a new array, use: rc again %[1]s%[3]s", id, state, c.ResumeFlag(ctx, id))}
+		return "", failure.Refusal(failure.ExitFailed, codeNotRequeueable,
+			suggest.Textf("array %s has already ended (%s)", id, state).With(c.AgainStep(ctx, "Run it as a new array", id)))
 	}
 	var mu sync.Mutex // guards stopped and first
 	stopped := 0

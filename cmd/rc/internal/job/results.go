@@ -19,7 +19,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/net/overload"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -106,9 +106,17 @@ func within(name, dir string) bool {
 }
 
 // Noted is an informational event about a job's input files or results.
-type Noted struct{ JobID, Text string }
+type Noted struct {
+	JobID, Text string
+	Steps       []suggest.Step
+}
 
-func (e Noted) String() string { return fmt.Sprintf("note for job %s: %s", e.JobID, e.Text) }
+func (e Noted) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e Noted) Message() suggest.Message {
+	return suggest.Textf("note for job %s: %s", e.JobID, e.Text).With(e.Steps...)
+}
 
 // noteReporter reports each note once. It is safe for concurrent use.
 type noteReporter struct {
@@ -135,20 +143,26 @@ func (c Cluster) ReportNotes(job *wire.Job) { new(noteReporter).update(c.emit, j
 // ResultsAvailable reports where a finished job's results are stored, and how to fetch them.
 type ResultsAvailable struct{ Job *wire.Job }
 
-func (e ResultsAvailable) String() string {
-	return fmt.Sprintf("job %s: %s. %s", e.Job.ID, describe.ResultsAtEnd(e.Job), fetchHint(e.Job.ID))
+func (e ResultsAvailable) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e ResultsAvailable) Message() suggest.Message {
+	return suggest.Textf("job %s: %s", e.Job.ID, describe.ResultsAtEnd(e.Job)).With(resultSteps(e.Job.ID)...)
 }
 
 // ArrayResultsAvailable reports that an array submitted with --results has results to fetch.
 type ArrayResultsAvailable struct{ ID string }
 
-func (e ArrayResultsAvailable) String() string {
-	return fmt.Sprintf("the jobs of array %s have results. %s", e.ID, fetchHint(e.ID))
+func (e ArrayResultsAvailable) String() string { return e.Message().String() }
+
+// Message returns the event with its steps.
+func (e ArrayResultsAvailable) Message() suggest.Message {
+	return suggest.Textf("the jobs of array %s have results", e.ID).With(resultSteps(e.ID)...)
 }
 
-// fetchHint returns the commands that download and list the results of a job or an array.
-func fetchHint(id string) string {
-	return fmt.Sprintf(textfmt.Step+"Fetch: rc fetch %s"+textfmt.Step+"List: rc files %[1]s", id)
+// resultSteps returns the steps that download and list the results of a job or an array.
+func resultSteps(id string) []suggest.Step {
+	return []suggest.Step{suggest.RC("Fetch", "fetch", id), suggest.RC("List", "files", id)}
 }
 
 // uploadWait is how long rc waits for a finished job's results to be stored. It is enough for small

@@ -6,13 +6,22 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
 
-// ResumeFlag returns " --resume" if an unsuccessful job or array member may have results to resume
-// from, and "" otherwise. Callers append it to a suggested rerun command.
-func (c Cluster) ResumeFlag(ctx context.Context, id string) string {
+// AgainStep returns a step that reruns a job or an array, with --resume if that applies.
+func (c Cluster) AgainStep(ctx context.Context, label, id string, flags ...string) suggest.Step {
+	step := suggest.RC(label, append([]string{"again", id}, flags...)...)
+	if c.CanResume(ctx, id) {
+		step.Args = append(step.Args, "--resume")
+	}
+	return step
+}
+
+// CanResume reports whether an unsuccessful job or array member may have results to resume from.
+func (c Cluster) CanResume(ctx context.Context, id string) bool {
 	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	var jobs []*wire.Job
@@ -23,10 +32,10 @@ func (c Cluster) ResumeFlag(ctx context.Context, id string) string {
 	}
 	for _, j := range jobs {
 		if j != nil && j.State != model.JobSucceeded.String() && describe.CanResume(j) {
-			return " --resume"
+			return true
 		}
 	}
-	return ""
+	return false
 }
 
 // firstWith returns the first array member with the given outcome. It returns nil if there is none

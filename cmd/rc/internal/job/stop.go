@@ -3,14 +3,14 @@ package job
 import (
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/internal/net/overload"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -27,7 +27,7 @@ func (c Cluster) Release(ctx context.Context, id, submitter string, force bool) 
 			return nil, nil, err
 		}
 		if d.JobID == "" {
-			return nil, nil, failure.NotFound(id + " is " + wire.AvailabilityOf(&d).Text() + "; list your jobs with rc ps --mine")
+			return nil, nil, failure.NotFound(id+" is "+wire.AvailabilityOf(&d).Text(), suggest.RC("List your jobs", "ps", "--mine"))
 		}
 		id = d.JobID
 	}
@@ -99,7 +99,7 @@ func (r *Tracker) Interrupt() error {
 	id := r.Job.ID
 	switch {
 	case r.Watching:
-		return r.abort(failure.ExitInterrupted, fmt.Sprintf("detached from job %s; it continues. "+textfmt.Step+"Follow: rc attach %s"+textfmt.Step+"Stop: rc kill %s", id, id, id))
+		return r.abort(failure.ExitInterrupted, suggest.Text("detached from job "+id+"; it continues").With(suggest.RC("Follow", "attach", id), suggest.RC("Stop", "kill", id)))
 	case r.Job.Kind == describe.KindHold:
 		r.ReleaseHold(true)
 		return r.abort(failure.ExitInterrupted)
@@ -117,23 +117,29 @@ func (r *Tracker) cancelOrDetach() error {
 	defer cancel()
 	id := r.Job.ID
 	asked, err := r.cancelIfQueued(ctx)
-	var said []string
+	var said []suggest.Message
 	switch {
 	case asked:
-		said = append(said, describe.Stop(r.Job))
+		said = append(said, suggest.Text(describe.Stop(r.Job)))
 	case err != nil:
-		said = append(said, fmt.Sprintf("interrupted; could not read the state of job %s: %s", id, failure.Text(err)))
-		said = append(said, fmt.Sprintf("it may be queued or running. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %s", r.FollowCommand(), id))
+		said = append(said, suggest.Textf("interrupted; could not read the state of job %s: %s", id, failure.Text(err)))
+		said = append(said, suggest.Text("it may be queued or running").With(r.FollowStep(), suggest.RC("Stop", "kill", id)))
 	case client.Terminal(r.Job):
-		said = append(said, fmt.Sprintf("job %s had already ended%s. "+textfmt.Step+"Logs: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
+		logs := r.FollowStep().Labeled("Logs")
+		logs.Args = slices.DeleteFunc(logs.Args, func(arg string) bool { return arg == "-f" })
+		said = append(said, suggest.Textf("job %s had already ended%s", id, describe.HowEnded(r.Job)).
+			With(logs))
 	case r.Job.State == model.JobQueued.String():
-		said = append(said, fmt.Sprintf("job %s stays in the queue. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %[1]s", id, r.FollowCommand()))
+		said = append(said, suggest.Text("job "+id+" stays in the queue").With(r.FollowStep(), suggest.RC("Stop", "kill", id)))
 	case r.Stopping.Load() && describe.HasDirectory(r.Job):
-		said = append(said, fmt.Sprintf("job %s is still stopping. "+textfmt.Step+"Get its files: rc wait --fetch %[1]s"+textfmt.Step+"End it now: rc kill %[1]s", id))
+		said = append(said, suggest.Text("job "+id+" is still stopping").
+			With(suggest.RC("Get its files", "wait", "--fetch", id), suggest.RC("End it now", "kill", id)))
 	case r.Stopping.Load():
-		said = append(said, fmt.Sprintf("job %s is still stopping. "+textfmt.Step+"Follow: %s"+textfmt.Step+"End it now: rc kill %[1]s", id, r.FollowCommand()))
+		said = append(said, suggest.Text("job "+id+" is still stopping").
+			With(r.FollowStep(), suggest.RC("End it now", "kill", id)))
 	default:
-		said = append(said, fmt.Sprintf("job %s is still running on %s. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %s", id, describe.ShortDevices(r.Job), r.FollowCommand(), id))
+		said = append(said, suggest.Textf("job %s is still running on %s", id, describe.ShortDevices(r.Job)).
+			With(r.FollowStep(), suggest.RC("Stop", "kill", id)))
 	}
 	return r.abort(failure.ExitInterrupted, said...)
 }
@@ -148,12 +154,12 @@ func (r *Tracker) timedOut() error {
 	case err != nil && r.interrupted():
 		return r.Interrupt()
 	case asked && describe.NeverPlaced(r.Job):
-		return r.abort(failure.ExitDeadline, fmt.Sprintf("cancelled %s; it was still queued after %s", describe.JobName(r.Job), model.FormatDuration(r.Timeout)))
+		return r.abort(failure.ExitDeadline, suggest.Textf("cancelled %s; it was still queued after %s", describe.JobName(r.Job), model.FormatDuration(r.Timeout)))
 	case asked:
-		return r.abort(failure.ExitDeadline, fmt.Sprintf("%s was still queued after %s; %s", describe.JobName(r.Job), model.FormatDuration(r.Timeout), describe.Stop(r.Job)))
+		return r.abort(failure.ExitDeadline, suggest.Textf("%s was still queued after %s; %s", describe.JobName(r.Job), model.FormatDuration(r.Timeout), describe.Stop(r.Job)))
 	case err != nil:
 		return r.LeaveRunning(err, "it may be queued or running",
-			fmt.Sprintf("could not cancel %s, which was still queued after %s: %s", describe.JobName(r.Job), model.FormatDuration(r.Timeout), failure.Text(err)))
+			suggest.Textf("could not cancel %s, which was still queued after %s: %s", describe.JobName(r.Job), model.FormatDuration(r.Timeout), failure.Text(err)))
 	}
 	return nil
 }
@@ -197,19 +203,19 @@ func (r *Tracker) stopExec(why string, code int) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), CleanupTimeout)
 	defer cancel()
 	asked, err := r.StopJob(ctx)
-	var said []string
+	var said []suggest.Message
 	switch {
 	case asked:
-		said = append(said, fmt.Sprintf("%s; %s%s", why, describe.Stop(r.Job), r.holdContinues()))
+		said = append(said, suggest.Textf("%s; %s%s", why, describe.Stop(r.Job), r.holdContinues()))
 	case err == nil:
-		said = append(said, fmt.Sprintf("%s; job %s had already ended%s%s", why, r.Job.ID, describe.HowEnded(r.Job), r.holdContinues()))
+		said = append(said, suggest.Textf("%s; job %s had already ended%s%s", why, r.Job.ID, describe.HowEnded(r.Job), r.holdContinues()))
 	default:
-		said = append(said, fmt.Sprintf("%s; could not stop job %s: %s", why, r.Job.ID, failure.Text(err)))
+		said = append(said, suggest.Textf("%s; could not stop job %s: %s", why, r.Job.ID, failure.Text(err)))
 		until := ""
 		if r.hold != "" {
 			until = " until " + r.Target + " ends"
 		}
-		said = append(said, fmt.Sprintf("it may continue%s. "+textfmt.Step+"Stop: rc kill %s", until, r.Job.ID))
+		said = append(said, suggest.Text("it may continue"+until).With(suggest.RC("Stop", "kill", r.Job.ID)))
 	}
 	return r.abort(code, said...)
 }

@@ -16,7 +16,7 @@ import (
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/internal/files/worktree"
 	"rcd/internal/jobenv/packagelist"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -67,18 +67,19 @@ func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) 
 	if len(tree.Unread) > 0 {
 		return nil, tree.Unread[0]
 	}
-	adviseOnLinks(out.Advisor, tree)
-	for _, note := range slices.Concat(tree.Notes, r.packages.Warnings) {
-		r.emit(Warning{Text: note})
+	r.adviseOnLinks(out.Advisor, tree)
+	for _, note := range tree.Notes {
+		r.warnOfFile(note)
+	}
+	for _, warning := range r.packages.Warnings {
+		r.emit(Warning(warning))
 	}
 	list := &describe.FileList{Directory: tree.Dir, Files: []describe.ListedFile{}, Bytes: tree.Bytes, Ignored: int(tree.Ignored), Commit: tree.Commit, Modified: tree.Modified(r.ctx)}
 	if r.LocalPackages {
 		list.Packages = explainPackages(r.packages)
 	}
 	list.Left = mirror.LeftBehind(tree)
-	for _, note := range slices.Concat(out.Notes, out.Warnings, out.Advisor.ForProject(tree, list.Left)) {
-		list.Notes = append(list.Notes, textfmt.Message(note))
-	}
+	list.Notes = slices.Concat(suggest.Texts(out.Notes), out.Warnings, out.Advisor.ForProject(tree, list.Left))
 	for _, e := range tree.Entries {
 		if !e.Mode.IsDir() && e.Path != packagelist.FileName {
 			list.Files = append(list.Files, describe.ListedFile{Path: e.Path, Bytes: e.Size, Target: e.Target})

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -82,7 +83,7 @@ func (r *Tracker) lastWrite(ctx context.Context, j *earlierJob) time.Time {
 		last = *j.state.FinishedAt
 	}
 	if err := r.listChanges(ctx, j); err != nil {
-		r.emit(Warning{Text: fmt.Sprintf("assuming that the host of %s has an accurate clock: %s", j.ID, failure.Of(err).Message)})
+		r.emit(Warning{Text: fmt.Sprintf("assuming that the host of %s has an accurate clock: %s", j.ID, failure.Of(err).Message.Text)})
 	}
 	limit := last.Add(mirror.MaxAhead)
 	for _, modified := range j.Changed {
@@ -109,7 +110,7 @@ func (r *Tracker) checkBuildInputs(o client.SubmitOptions, source *wire.Job, dir
 			r.addChanges([]change{{
 				key:     fmt.Sprint("edits during ", mirror.JobOf(source)),
 				text:    fmt.Sprintf("you changed %q after submitting %s, whose results will look newer, so a tool such as make would not rebuild them", e.Path, source.ID),
-				choices: []string{fmt.Sprintf("Wait for %s, then submit again: rc wait %[1]s", source.ID)},
+				choices: []suggest.Step{suggest.RC("Wait for "+source.ID+", then submit again", "wait", source.ID)},
 			}})
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -50,7 +51,7 @@ func (c Cluster) Unfetched(ctx context.Context, q UnfetchedQuery) (*wire.Unfetch
 	if _, isJob := model.ParseJobID(q.ID); isJob {
 		request.JobID = q.ID
 	} else if q.ID != "" && !describe.IsArrayID(q.ID) {
-		return nil, &failure.Usage{Text: fmt.Sprintf("%.100q is not a complete ID, such as j-12; to list the IDs, run: rc files --unfetched", q.ID)}
+		return nil, failure.Misuse(suggest.Textf("%.100q is not a complete ID, such as j-12", q.ID).With(suggest.RC("List the IDs", "files", "--unfetched")))
 	}
 	list, err := c.Client.Unfetched(ctx, request)
 	if failure.HasCode(err, wire.CodeNotFound) && q.Host == "" { // only the route can be missing
@@ -115,7 +116,8 @@ func directoriesIn(list *wire.UnfetchedList, id string, unknown error) ([]wire.U
 	case unknown != nil:
 		return nil, unknown
 	}
-	return nil, failure.NotFound(fmt.Sprintf("no host lists an unfetched directory of yours for job %s; see: rc files --unfetched", id))
+	return nil, failure.NotFound(fmt.Sprintf("no host lists an unfetched directory of yours for job %s", id),
+		suggest.RC("List your unfetched results", "files", "--unfetched"))
 }
 
 // deleteWithoutRecord deletes the unfetched directories of the job out.ID, which is not in the
@@ -138,7 +140,8 @@ func (c Cluster) deleteWithoutRecord(ctx context.Context, out *Deletion, unknown
 	}
 	// A host can have a directory with the same number from another cluster. It has no user.
 	if isAdmin && slices.ContainsFunc(dirs, func(r wire.UnfetchedResults) bool { return r.User == "" }) {
-		return fmt.Errorf("a directory named %s may belong to another cluster's job; to review it before deleting, run: rc files %[1]s --unfetched --all-users --delete", out.ID)
+		return suggest.Textf("a directory named %s may belong to another cluster's job", out.ID).
+			With(suggest.RC("Review it before deleting", "files", out.ID, "--unfetched", "--all-users", "--delete")).Err()
 	}
 	out.Jobs = []wire.ResultsDeletion{{JobID: out.ID}}
 	done, err := c.deleteDirectories(ctx, dirs)

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -110,38 +111,34 @@ func IsThisMachine(h wire.Host) bool {
 	return strings.EqualFold(h.Name, name) || strings.EqualFold(h.Name, short)
 }
 
-// adviseOnLinks appends volume advice to the tree's notes about symlinks that point outside the
-// project.
-func adviseOnLinks(a mirror.Advisor, tree *worktree.Tree) {
+// adviseOnLinks finds the steps that warnOfFile adds to the tree's notes about symlinks that point
+// outside the project.
+func (r *Tracker) adviseOnLinks(a mirror.Advisor, tree *worktree.Tree) {
+	r.linkSteps = map[string][]suggest.Step{}
 	for _, e := range tree.Entries {
 		if e.Target == "" || e.Ignored { // an ignored link is sent on purpose
 			continue
 		}
-		if at := slices.Index(tree.Notes, e.LinkNote()); at >= 0 {
-			tree.Notes[at] = WithAdvice(tree.Notes[at], a.ForLink(tree, e.Path))
+		if note := e.LinkNote(); slices.Contains(tree.Notes, note) {
+			r.linkSteps[note] = a.ForLink(tree, e.Path)
 		}
 	}
 }
 
-// WithAdvice appends advice, which may be empty, to a message.
-func WithAdvice(message, advice string) string {
-	if advice == "" {
-		return message
-	}
-	return message + ". " + advice
-}
+// warnOfFile reports one of the notes of a tree.
+func (r *Tracker) warnOfFile(note string) { r.emit(Warning{Text: note, Steps: r.linkSteps[note]}) }
 
 // ResultsAdvice suggests volumes that would keep the named results on the host in later jobs. It
-// returns "" if it has no advice.
-func (c Cluster) ResultsAdvice(ctx context.Context, j *wire.Job, names []string) string {
+// returns nil if it has no advice.
+func (c Cluster) ResultsAdvice(ctx context.Context, j *wire.Job, names []string) []suggest.Step {
 	dir := PlaceOf(j).Dir
 	hasProject := dir != "" && (j.Bundle != nil || j.Files)
 	if !hasProject || len(names) == 0 {
-		return ""
+		return nil
 	}
 	tree, err := worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(j.Volumes))
 	if err != nil {
-		return ""
+		return nil
 	}
 	return c.AdvisorFor(ctx, j).ForResults(tree, j.ID, names)
 }
@@ -160,7 +157,7 @@ func (c Cluster) adviseOnUnsaved(ctx context.Context, j *wire.Job) {
 			names = append(names, name)
 		}
 	}
-	if advice := c.ResultsAdvice(ctx, j, names); advice != "" {
-		c.emit(Noted{JobID: j.ID, Text: WithAdvice("volumes have no size limit", advice)})
+	if advice := c.ResultsAdvice(ctx, j, names); advice != nil {
+		c.emit(Noted{JobID: j.ID, Text: "volumes have no size limit", Steps: advice})
 	}
 }

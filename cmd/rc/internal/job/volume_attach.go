@@ -3,7 +3,6 @@ package job
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -21,7 +20,7 @@ import (
 	"rcd/internal/files/volumedir"
 	"rcd/internal/files/worktree"
 	"rcd/internal/net/overload"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -126,8 +125,8 @@ func recordedVolumes(ctx context.Context, store *volumestate.Store, slot volumes
 	return found
 }
 
-// AttachAdvice returns a labeled command for each of the first few volumes.
-func (c Cluster) AttachAdvice(slot volumestate.Slot, found []Attachable) (steps []string) {
+// AttachAdvice returns a step for each of the first few volumes.
+func (c Cluster) AttachAdvice(slot volumestate.Slot, found []Attachable) (steps []suggest.Step) {
 	for _, a := range found[:min(len(found), maxAttachable)] {
 		label := "Use your existing volume"
 		if a.Checkout != "" && a.Checkout != slot.Checkout {
@@ -135,7 +134,7 @@ func (c Cluster) AttachAdvice(slot volumestate.Slot, found []Attachable) (steps 
 		} else if !a.lastUsed.IsZero() {
 			label = "Use your volume from " + human.Ago(&a.lastUsed, time.Now())
 		}
-		steps = append(steps, label+": "+c.SlotCommand(slot, "add", "--attach", a.Location()))
+		steps = append(steps, c.SlotStep(label, slot, "add", "--attach", a.Location()))
 	}
 	return steps
 }
@@ -143,7 +142,8 @@ func (c Cluster) AttachAdvice(slot volumestate.Slot, found []Attachable) (steps 
 // NotAddedError returns the error for volumes that .rc.yaml declares but that have not been created
 // or attached in this checkout. slots must not be empty.
 func (c Cluster) NotAddedError(ctx context.Context, store *volumestate.Store, slots ...volumestate.Slot) error {
-	var names, steps []string
+	var names []string
+	var steps []suggest.Step
 	all := volumestate.Slot{Checkout: slots[0].Checkout}
 	stored := c.storedVolumes(ctx, store)
 	for _, slot := range slots {
@@ -151,14 +151,14 @@ func (c Cluster) NotAddedError(ctx context.Context, store *volumestate.Store, sl
 		all.Profile = cmp.Or(all.Profile, slot.Profile)
 		steps = append(steps, c.AttachAdvice(slot, findAttachable(ctx, store, slot, stored))...)
 	}
-	steps = slices.Insert(steps, 0, "Create a new one: "+c.SlotCommand(all, "add"))
+	steps = slices.Insert(steps, 0, c.SlotStep("Create a new one", all, "add"))
 	return &failure.State{Exit: failure.ExitFailed, Code: "volume_not_added",
-		Text: fmt.Sprintf("this checkout has no volume for %s, which .rc.yaml declares. %s", strings.Join(names, " and "), textfmt.Steps(steps...))}
+		Text: "this checkout has no volume for " + strings.Join(names, " and ") + ", which .rc.yaml declares", Steps: steps}
 }
 
-// SlotCommand returns an rc volume command for a slot, whose Path can be "". The command works from
+// SlotStep returns an rc volume command for a slot, whose Path can be "". The command works from
 // the user's directory.
-func (c Cluster) SlotCommand(slot volumestate.Slot, verb string, flags ...string) string {
+func (c Cluster) SlotStep(label string, slot volumestate.Slot, verb string, flags ...string) suggest.Step {
 	here, worksHere := c.directoryIn(slot.Checkout)
 	words := []string{"rc", "volume", verb}
 	if name := slot.Path; name != "" {
@@ -168,18 +168,16 @@ func (c Cluster) SlotCommand(slot volumestate.Slot, verb string, flags ...string
 		if strings.HasPrefix(name, "-") {
 			name = "./" + name
 		}
-		words = append(words, textfmt.ShellWord(name))
+		words = append(words, name)
 	}
 	if slot.Profile != "" {
 		flags = append([]string{"--profile", slot.Profile}, flags...)
 	}
-	for _, flag := range flags {
-		words = append(words, textfmt.ShellWord(flag))
+	step := suggest.Run(label, append(words, flags...)...)
+	if !worksHere {
+		step.Dir = slot.Checkout
 	}
-	if worksHere || slot.Checkout == "" {
-		return strings.Join(words, " ")
-	}
-	return "(cd " + textfmt.ShellWord(slot.Checkout) + " && " + strings.Join(words, " ") + ")"
+	return step
 }
 
 // directoryIn returns the directory in which a suggested rc volume command should run. That is the

@@ -10,7 +10,6 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/cmd/rc/internal/local/volumestate"
-	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 
@@ -32,7 +31,7 @@ func TestTheFirstChoiceForADataVolumeDiscardsNothing(t *testing.T) {
 		{localchanges.Summary{Edited: []string{"x"}}, `rc cp --no-clobber box:vol/x \S+/data/ && ` + upload},
 		{localchanges.Summary{Edited: many, Deleted: 1, Uploaded: 20}, `rc cp --no-clobber box:vol/a \S+/data/ && ` + upload},
 	} {
-		steps := failure.StepsOf(textfmt.Steps(a.describeData(c.found).choices...))
+		steps := failure.ForPrograms(a.describeData(c.found).choices)
 		if !regexp.MustCompile(`^(\(cd \S+ && )?` + c.want + `\)?$`).MatchString(steps[0].Command) {
 			t.Errorf("%+v: got %+v, want %q first", c.found, steps, c.want)
 		}

@@ -2,13 +2,12 @@ package job
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/stored"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -55,7 +54,7 @@ func (f *volumeFinder) locate(ctx context.Context, rank *wire.Job, v model.Volum
 		}
 	}
 	if at.DeviceID = f.devices[at.Host]; at.DeviceID == "" {
-		return at, fmt.Errorf("volume %q has moved to host %q, which is not in the cluster. "+textfmt.Step+"See: rc hosts", v.Path, at.Host)
+		return at, suggest.Textf("volume %q has moved to host %q, which is not in the cluster", v.Path, at.Host).With(suggest.RC("See", "hosts")).Err()
 	}
 	return at, nil
 }

@@ -3,7 +3,6 @@ package job
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"path"
 	"slices"
@@ -15,7 +14,7 @@ import (
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/files/volumedir"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -23,8 +22,8 @@ import (
 // This file decides which directory on which hosts a job mounts. Every submission goes through it.
 
 // refuseVolume returns the error for a volume that a job must not use yet.
-func refuseVolume(format string, args ...any) error {
-	return &failure.State{Exit: failure.ExitFailed, Code: "volume_refused", Text: fmt.Sprintf(format, args...)}
+func refuseVolume(why suggest.Message) error {
+	return failure.Refusal(failure.ExitFailed, "volume_refused", why)
 }
 
 // IsOwnDir reports whether dir has the form of the directories that rc creates for this user. dir
@@ -97,15 +96,16 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from v
 	}
 	current := slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return slices.Contains(copies.Outdated, host) })
 	if len(current) == 0 {
-		return v, refuseVolume("the last sync of volume %q is still running or did not finish, so jobs would read outdated files. "+textfmt.Step+"Complete it: %s", v.Path, r.SlotCommand(from.Slot, "sync"))
+		return v, refuseVolume(suggest.Textf("the last sync of volume %q is still running or did not finish, so jobs would read outdated files", v.Path).
+			With(r.SlotStep("Complete it", from.Slot, "sync")))
 	}
 	if from.Declared && IsOwnDir(v.Dir) && len(v.Hosts) > 1 && v.Mode != model.VolumeReadOnly {
-		return v, refuseVolume("volume %q is writable, and its copies on %s would diverge. "+textfmt.Step+"Keep one: %s",
-			v.Path, strings.Join(v.Hosts, " and "), r.SlotCommand(from.Slot, "add", "--"+volumeentry.ModeName(v.Mode), "--on", current[0]))
+		return v, refuseVolume(suggest.Textf("volume %q is writable, and its copies on %s would diverge", v.Path, strings.Join(v.Hosts, " and ")).
+			With(r.SlotStep("Keep one", from.Slot, "add", "--"+volumeentry.ModeName(v.Mode), "--on", current[0])))
 	}
 	if at := slices.IndexFunc(current, copies.WasOverlooked); at >= 0 {
-		r.emit(Warning{Text: fmt.Sprintf("the last sync of volume %q did not include %s, so the job can read outdated files there. "+textfmt.Step+"Update the volume: %s",
-			v.Path, current[at], r.SlotCommand(from.Slot, "sync"))})
+		r.emit(Warning(suggest.Textf("the last sync of volume %q did not include %s, so the job can read outdated files there", v.Path, current[at]).
+			With(r.SlotStep("Update the volume", from.Slot, "sync"))))
 	}
 	v.Hosts = current
 	return v, nil
@@ -150,8 +150,8 @@ func (r *Tracker) checkNamedEntry(ctx context.Context, store *volumestate.Store,
 		return nil
 	}
 	if len(earlier) == 0 {
-		r.emit(Warning{Text: fmt.Sprintf(".rc.yaml puts volume %q in %s for every checkout, so their jobs can overwrite each other's files. "+textfmt.Step+"Keep it for this checkout only: %s",
-			v.Path, store.Expand(v).Location(), r.SlotCommand(slot, "add", "--convert"))})
+		r.emit(Warning(suggest.Textf(".rc.yaml puts volume %q in %s for every checkout, so their jobs can overwrite each other's files", v.Path, store.Expand(v).Location()).
+			With(r.SlotStep("Keep it for this checkout only", slot, "add", "--convert"))))
 	}
 	// Without the record, the next submission only repeats these checks.
 	_ = store.UpdateCheckout(ctx, slot.Checkout, func(c *volumestate.Checkout) { c.NoteEntry(slot, v, role) })
@@ -190,10 +190,11 @@ func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, 
 		}
 	}
 	if !answered {
-		return refuseVolume("cannot check whether you have confirmed %s as output volume %q: %s; try again later. "+textfmt.Step+"See: rc hosts", v.Location(), v.Path, failure.Text(failed))
+		return refuseVolume(suggest.Textf("cannot check whether you have confirmed %s as output volume %q: %s; try again later", v.Location(), v.Path, failure.Text(failed)).
+			With(suggest.RC("See", "hosts")))
 	}
-	return refuseVolume(".rc.yaml puts output volume %q in %s, where your jobs could overwrite someone else's files. "+textfmt.Step+"Use your own volume: %s && %s"+textfmt.Step+"If that directory is yours, confirm it: %s",
-		v.Path, v.Location(), r.SlotCommand(slot, "remove"), r.SlotCommand(slot, "add"), r.SlotCommand(slot, "add", "--dir", entry.Dir))
+	return refuseVolume(suggest.Textf(".rc.yaml puts output volume %q in %s, where your jobs could overwrite someone else's files", v.Path, v.Location()).
+		With(r.SlotStep("Use your own volume", slot, "remove").And(r.SlotStep("", slot, "add")), r.SlotStep("If that directory is yours, confirm it", slot, "add", "--dir", entry.Dir)))
 }
 
 // onHost runs an operation of package filecopy on the host of o.DeviceID.

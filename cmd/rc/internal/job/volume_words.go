@@ -6,27 +6,26 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/local/realpath"
-	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
 
 // This file formats volumes as arguments of suggested commands.
 
-// MountPointWord returns a mount point as an argument of rc volume.
-func (c Cluster) MountPointWord(root string, v model.Volume) string {
+// MountPointArgument returns a mount point as an argument of rc volume.
+func (c Cluster) MountPointArgument(root string, v model.Volume) string {
 	if !v.InProject() && !strings.HasPrefix(v.Path, "../") {
-		return textfmt.ShellWord(v.Path)
+		return v.Path
 	}
 	local := filepath.Join(root, v.Path)
 	if c.UnknownDirectory {
-		return textfmt.ShellWord(filepath.ToSlash(local))
+		return filepath.ToSlash(local)
 	}
-	return pathWord(local)
+	return pathArgument(local)
 }
 
 // VolumeFlag returns the flag that mounts v, with the path in the form that ApplyVolumeFlags expects.
-func (c Cluster) VolumeFlag(root string, v model.Volume) string {
+func (c Cluster) VolumeFlag(root string, v model.Volume) []string {
 	if here, err := filepath.Rel(root, realpath.Of(".")); err == nil && filepath.IsLocal(here) && !c.UnknownDirectory {
 		if name, err := filepath.Rel(here, v.Path); err == nil {
 			v.Path = filepath.ToSlash(name)
@@ -35,10 +34,10 @@ func (c Cluster) VolumeFlag(root string, v model.Volume) string {
 	if strings.HasPrefix(v.Path, "-") {
 		v.Path = "./" + v.Path
 	}
-	return "--volume " + textfmt.ShellWord(v.String())
+	return []string{"--volume", v.String()}
 }
 
-// CopyArgument returns the JOB:PATH argument of rc cp, as a shell word, for a path in the
+// CopyArgument returns the JOB:PATH argument of rc cp for a path in the
 // notation of model.Volume.Path.
 func CopyArgument(job *wire.Job, name string) string {
 	if short, err := filepath.Rel(path.Clean(job.Cwd), name); err == nil {
@@ -46,5 +45,5 @@ func CopyArgument(job *wire.Job, name string) string {
 	} else if !path.IsAbs(name) {
 		name = path.Join(job.Directory, name)
 	}
-	return textfmt.ShellWord(job.ID + ":" + name)
+	return job.ID + ":" + name
 }

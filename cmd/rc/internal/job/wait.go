@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -37,7 +38,7 @@ func (r *Tracker) WaitInQueue() error {
 		}
 		return r.endedLate()
 	}
-	return r.LeaveRunning(err, "it may be queued or running", failure.Text(err))
+	return r.LeaveRunning(err, "it may be queued or running", failure.Message(err))
 }
 
 // endedLate returns an error if the controllers have cancelled the job after --timeout. They count the same time as rc, and can
@@ -46,7 +47,7 @@ func (r *Tracker) endedLate() error {
 	if r.Job.Code != model.EndQueueTimeout.String() {
 		return nil
 	}
-	return r.abort(failure.ExitDeadline, fmt.Sprintf("%s: %s", describe.JobName(r.Job), describe.EndText(r.Job)))
+	return r.abort(failure.ExitDeadline, suggest.Textf("%s: %s", describe.JobName(r.Job), describe.EndText(r.Job)))
 }
 
 // AwaitEnd waits for the result of a job whose output has ended, and updates r.Job.
@@ -67,7 +68,7 @@ func (r *Tracker) AwaitEnd() error {
 	case err != nil && r.interrupted():
 		return r.Interrupt()
 	case err != nil:
-		return r.LeaveRunning(err, "its result is not known yet", failure.Text(err))
+		return r.LeaveRunning(err, "its result is not known yet", failure.Message(err))
 	}
 	r.Job = job
 	return nil
@@ -160,7 +161,7 @@ func (w *Waiter) CheckLate(ctx context.Context) (late []failure.Result) {
 			// The same error would follow for the other jobs.
 			w.Seen = w.Seen[:i]
 			why := failure.Of(err)
-			return append(late, failure.Result{Code: failure.CodeDeadline, Message: fmt.Sprintf("could not read job %s within %s: %s", id, timeout, why.Message), Hint: why.Hint})
+			return append(late, failure.Result{Code: failure.CodeDeadline, Message: why.Message.Within(fmt.Sprintf("could not read job %s within %s: ", id, timeout), ""), Hint: why.Hint})
 		}
 		w.Seen[i] = view
 		if w.arrived(&view.Job) {
@@ -168,7 +169,7 @@ func (w *Waiter) CheckLate(ctx context.Context) (late []failure.Result) {
 			continue
 		}
 		where, next := describe.State(view)
-		late = append(late, failure.Result{Code: failure.CodeDeadline, Message: fmt.Sprintf("%s is still %s after %s%s", describe.JobName(&view.Job), view.Job.State, timeout, where), Hint: next})
+		late = append(late, failure.Result{Code: failure.CodeDeadline, Message: suggest.Textf("%s is still %s after %s%s", describe.JobName(&view.Job), view.Job.State, timeout, where), Hint: next})
 	}
 	return late
 }

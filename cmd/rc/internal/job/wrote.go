@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -22,24 +23,24 @@ const (
 	maxCounted = 32
 )
 
-// WroteText summarizes the files that a finished job left on its host, or returns "". ReportResults
+// WroteText summarizes the files that a finished job left on its host, if any. ReportResults
 // covers jobs with --results instead.
-func (c Cluster) WroteText(ctx context.Context, job *wire.Job) string {
+func (c Cluster) WroteText(ctx context.Context, job *wire.Job) suggest.Message {
 	if !client.Terminal(job) || !describe.HasDirectory(job) || describe.StoresAtEnd(job) {
-		return ""
+		return suggest.Message{}
 	}
 	return c.wroteText(ctx, "job "+job.ID, job.ID, []wire.Job{*job})
 }
 
 // ArrayWroteText is WroteText for an array.
-func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) string {
+func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) suggest.Message {
 	ran := jobsOf(list)
 	if !list.Array.Ended() || !slices.ContainsFunc(ran, HasRun) {
-		return ""
+		return suggest.Message{}
 	}
 	member := c.firstMember(ctx, &list.Array)
 	if member == nil || len(member.Results) > 0 {
-		return ""
+		return suggest.Message{}
 	}
 	for i := range ran {
 		ran[i].Volumes = member.Volumes
@@ -71,7 +72,7 @@ func (c Cluster) addSizes(ctx context.Context, jobs []wire.Job, wait time.Durati
 // HasRun reports whether a job has started and its files still exist.
 func HasRun(job wire.Job) bool { return len(describe.LastHosts(&job)) > 0 && !job.Work.Gone() }
 
-func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.Job) string {
+func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.Job) suggest.Message {
 	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !HasRun(job) })
 	counted := jobs[:min(len(jobs), maxCounted)]
 	c.addSizes(ctx, counted, countWait)
@@ -92,13 +93,13 @@ func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.
 	what := fmt.Sprintf("%s (%s)", textfmt.Count(int(files), "file"), human.BytesText(bytes))
 	switch {
 	case files == 0 && exact:
-		return ""
+		return suggest.Message{}
 	case files == 0:
-		return fmt.Sprintf("%s may have written files. "+textfmt.Step+"Fetch: rc fetch %s", subject, id)
+		return suggest.Text(subject + " may have written files").With(suggest.RC("Fetch", "fetch", id))
 	case !exact:
 		what = "at least " + what
 	}
-	return fmt.Sprintf("%s wrote %s. "+textfmt.Step+"Fetch: rc fetch %s", subject, what, id)
+	return suggest.Text(subject + " wrote " + what).With(suggest.RC("Fetch", "fetch", id))
 }
 
 // JobOrMember looks up a job by ID. Given an array ID, it returns one of the array's members.
@@ -120,6 +121,5 @@ func (c Cluster) JobOrMember(ctx context.Context, id string) (*wire.Job, error) 
 	if _, err := c.Client.Array(ctx, id); err != nil {
 		return nil, err
 	}
-	return nil, failure.WithSteps(failure.NotFound(fmt.Sprintf("the jobs of array %s have expired from the history; see: rc describe %[1]s", id)),
-		"Show the array: rc describe "+id)
+	return nil, failure.NotFound(fmt.Sprintf("the jobs of array %s have expired from the history", id), suggest.RC("Show the array", "describe", id))
 }

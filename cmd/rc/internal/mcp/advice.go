@@ -2,7 +2,6 @@ package mcp
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"rcd/client"
@@ -10,7 +9,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -26,20 +25,21 @@ func (t *Tools) adviceFor(ctx context.Context, j *wire.Job) string {
 // adviceLines returns the advice that the tools can follow. Each line begins with a newline.
 func adviceLines(e *wire.Explain) (text string) {
 	for _, a := range e.Advice {
-		var argument string
+		var name string
+		var value any
 		switch {
 		case a.MaxRuntimeSeconds > 0:
-			argument = fmt.Sprintf(`"max_runtime":%q`, human.Duration(time.Duration(a.MaxRuntimeSeconds)*time.Second))
+			name, value = "max_runtime", human.Duration(time.Duration(a.MaxRuntimeSeconds)*time.Second)
 		case a.Count > 0:
-			argument = fmt.Sprintf(`"gpus":%d`, a.Count)
+			name, value = "gpus", a.Count
 		case a.VRAMBytes > 0:
-			argument = fmt.Sprintf(`"vram":%q`, model.FormatMemory(a.VRAMBytes))
+			name, value = "vram", model.FormatMemory(a.VRAMBytes)
 		default:
 			continue
 		}
-		text += "\nWith " + argument + " it would start " + a.StartText() + a.Condition()
+		text += "\nWith " + member(name, value) + " it would start " + a.StartText() + a.Condition()
 		if a.KeepsPlace {
-			text += ": " + next("change", `"job":%q,%s`, e.JobID, argument)
+			text += ": " + next("change", "job", e.JobID, name, value)
 		} else if e.JobID != "" {
 			text += "; stop it first, then submit it again"
 		}
@@ -55,25 +55,25 @@ func cardText(a *diagnosis.CardAdvice) string {
 		return ""
 	}
 	if !a.Repeatable() {
-		return "\n" + textfmt.Line(a.String())
+		return newLines(a.Message())
 	}
-	more := ""
+	arguments := []any{"job", a.ID}
 	if a.VRAM != "" {
-		more += fmt.Sprintf(`,"vram":%q`, a.VRAM)
+		arguments = append(arguments, "vram", a.VRAM)
 	}
 	if a.Select != "" {
-		more += fmt.Sprintf(`,"select":%q`, a.Select)
+		arguments = append(arguments, "select", a.Select)
 	}
 	if describe.IsArrayID(a.ID) {
-		more += `,"failed":true`
+		arguments = append(arguments, "failed", true)
 	}
 	if a.GPUs > 0 {
-		more += fmt.Sprint(`,"gpus":`, a.GPUs)
+		arguments = append(arguments, "gpus", a.GPUs)
 	}
 	if a.Resume {
-		more += `,"resume":true`
+		arguments = append(arguments, "resume", true)
 	}
-	return fmt.Sprintf("\n%s. Use %s: %s", textfmt.Line(a.Problem), a.Better, next("again", `"job":%q%s`, a.ID, more))
+	return newLines(suggest.Text(a.Problem).With(callStep("Use "+a.Better, "again", arguments...)))
 }
 
 func unusedGPUText(j *wire.Job) string {

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
@@ -104,7 +105,8 @@ func (in AgainArgs) check(earlier *wire.Job) error {
 	switch {
 	case earlier.Kind != model.KindJob.String(): // the controllers name the reason
 	case earlier.Service != "":
-		return &failure.Usage{Text: "job " + earlier.ID + " belongs to service " + earlier.Service + "; to roll the service back, run in a shell: rc again " + earlier.ID}
+		return failure.Misuse(suggest.Textf("job %s belongs to service %s", earlier.ID, earlier.Service).
+			With(suggest.RC("To roll the service back, run in a shell", "again", earlier.ID)))
 	case earlier.Stdio != "":
 		return &failure.Usage{Text: "job " + earlier.ID + " had a terminal or read stdin, and its input is not stored; use the run tool"}
 	case noTimeLimit && outsideHold:

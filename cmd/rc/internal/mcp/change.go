@@ -43,7 +43,7 @@ func (t *Tools) Change(ctx context.Context, in ChangeArgs, _ func(string)) (*Ans
 	if changed != nil {
 		a = answerFor(changed)
 	}
-	a.Message = text + ". Wait for it: " + next("output", `"job":%q,"wait":30`, in.Job)
+	a.Message = text + ". Wait for it: " + next("output", "job", in.Job, "wait", 30)
 	return a, nil
 }
 

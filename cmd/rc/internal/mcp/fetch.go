@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -18,7 +17,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -112,7 +111,8 @@ func (t *Tools) fetchDirectory(ctx context.Context, in FetchArgs) (string, error
 	if here := cmp.Or(in.Dir, job.PlaceOf(j).Dir); here != "" {
 		return here, nil
 	}
-	return "", &failure.Usage{Text: fmt.Sprintf("%s was not submitted with sync from this machine; specify where to create %[1]s/: %s", in.Job, next("fetch", `"job":%q,"dir":"/…"`, in.Job))}
+	return "", failure.Misuse(suggest.Textf("%s was not submitted with sync from this machine", in.Job).
+		With(callStep("Specify where to create "+in.Job+"/", "fetch", "job", in.Job, "dir", "/"+blank)))
 }
 
 // startDownload returns the download of a call, which it starts unless an earlier call has.
@@ -151,14 +151,16 @@ func (d *download) answer() (*Answer, error) {
 	if r.Directory != "" {
 		text += ". The results are in " + files.Quoted(r.Directory)
 	}
-	for _, line := range slices.Concat(r.Warnings, r.Notes()) {
-		text += "\nWarning: " + textfmt.CleanSteps(line)
+	var warnings []suggest.Message
+	for _, m := range slices.Concat(r.Warnings, r.Notes()) {
+		warnings = append(warnings, m.Within("Warning: ", ""))
 	}
-	text += d.notes.warningLines()
+	warnings = append(warnings, d.notes.allWarnings()...)
 	if d.err != nil {
-		return nil, errors.New("not all results were fetched: " + failure.Text(d.err) + "; " + text)
+		failed := failure.Message(d.err).Within("not all results were fetched: ", "; "+text)
+		return nil, suggest.Join(". ", append([]suggest.Message{failed}, warnings...)...).Err()
 	}
-	return &Answer{Job: r.ID, Message: text}, nil
+	return &Answer{Job: r.ID, Message: text + newLines(warnings...)}, nil
 }
 
 // fetchesAgain reports whether the tool again fetches. Without the argument, the defaults of the project decide.
@@ -176,7 +178,7 @@ func (t *Tools) fetchesAgain(in AgainArgs, earlier *wire.Job, mirrors bool) bool
 // addFetch adds the fetch of a job or an array to the answer of its submit. A failure does not hide the result of the job.
 func (t *Tools) addFetch(ctx context.Context, a *Answer, progress func(string)) {
 	if !a.Ended {
-		a.Message += "\nNothing has been fetched yet. When it finishes: " + next("fetch", `"job":%q`, a.Job)
+		a.Message += "\nNothing has been fetched yet. When it finishes: " + next("fetch", "job", a.Job)
 		return
 	}
 	switch fetched, err := t.fetch(ctx, FetchArgs{Job: a.Job, WaitArgs: WaitArgs{Wait: fetchAfterEnd}}, fetch.AutomaticLimit, progress); {

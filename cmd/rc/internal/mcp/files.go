@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/files"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -48,9 +49,10 @@ func (t *Tools) listOrRead(ctx context.Context, in FilesArgs, scale bool) (*Answ
 	case err != nil:
 		return nil, err
 	case in.Read && describe.IsArrayID(in.Job):
-		return nil, &failure.Usage{Text: "read needs a job; list the jobs of the array with their files: " + next("files", `"job":%q`, in.Job)}
+		return nil, failure.Misuse(suggest.Text("read needs a job").
+			With(callStep("List the jobs of the array with their files", "files", "job", in.Job)))
 	case in.Read && path == ".":
-		return nil, &failure.Usage{Text: "read needs the path of a file; list them: " + next("files", `"job":%q`, in.Job)}
+		return nil, failure.Misuse(suggest.Text("read needs the path of a file").With(callStep("List them", "files", "job", in.Job)))
 	}
 	owner, err := t.conf.NewClient(client.Options{Submitter: t.conf.Submitter})
 	if err != nil {
@@ -88,8 +90,10 @@ func (t *Tools) showFiles(a *Answer, list *files.List) error {
 		a.Message += fmt.Sprintf(". Only the first %d are listed; narrow the list with path", strings.Count(a.Output, "\n")-1)
 	}
 	if len(list.Files) > 0 {
-		a.Message += ". " + textfmt.Step + "Read a small text file: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID) +
-			textfmt.Step + "Look at a picture: " + next("picture", `"job":%q,"path":"…"`, list.Files[0].JobID)
+		id := list.Files[0].JobID
+		a.Message = addSentences(a.Message, suggest.Steps(
+			callStep("Read a small text file", "files", "job", id, "path", blank, "read", true),
+			callStep("Look at a picture", "picture", "job", id, "path", blank)))
 	}
 	return nil
 }
@@ -101,22 +105,27 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	}
 	f := &list.Files[0]
 	if f.Path != path {
-		return fmt.Errorf("%q is a directory; list it: %s", path, next("files", `"job":%q,"path":%q`, list.ID, path))
+		return suggest.Textf("%q is a directory", path).With(callStep("List it", "files", "job", list.ID, "path", path)).Err()
 	}
 	if f.Target != "" {
 		return fmt.Errorf("%q is a link to %q; read that file if it is among the results", path, f.Target)
 	}
-	fetch := textfmt.Step + "Download it: " + next("fetch", `"job":%q,"paths":[%q]%s`, list.ID, path, savedArgument(saved)) + textfmt.Step + "In a shell: " + list.CopyCommand(f)
-	look := next("picture", `"job":%q,"path":%q`, list.ID, path)
+	arguments := []any{"job", list.ID, "paths", []string{path}}
+	if saved {
+		arguments = append(arguments, "saved", true)
+	}
+	ways := []suggest.Step{callStep("Download it", "fetch", arguments...), list.CopyStep("In a shell", f)}
+	look := callStep("For a picture", "picture", "job", list.ID, "path", path)
 	limit, convert := int64(maxScaled), scaledPicture
 	if !scale {
 		limit, convert = maxPicture, pictureOf
-		fetch += textfmt.Step + "For a picture: " + look
+		ways = append(ways, look)
 	}
 	data, err := f.Read(ctx, owner, limit)
 	switch {
 	case errors.Is(err, files.ErrTooLarge):
-		return fmt.Errorf("%q exceeds %d bytes, the limit for an image; the limit for text is %d. %s", path, limit, maxOutput, fetch)
+		return suggest.Textf("%q exceeds %d bytes, the limit for an image; the limit for text is %d", path, limit, maxOutput).
+			With(ways...).Err()
 	case err != nil:
 		return err
 	}
@@ -124,23 +133,16 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	a.picture, err = convert(data)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%q %v. %s", path, err, fetch)
+		return suggest.Textf("%q %v", path, err).With(ways...).Err()
 	case scale:
 	case a.picture != nil:
-		a.Message += ", and is attached as a picture. If you cannot see it: " + look
+		a.Message = addSentences(a.Message+", and is attached as a picture", suggest.Steps(look.Labeled("If you cannot see it")))
 	case len(data) > maxOutput:
-		return fmt.Errorf("%q has more than %d bytes. %s", path, maxOutput, fetch)
+		return suggest.Textf("%q has more than %d bytes", path, maxOutput).With(ways...).Err()
 	case !utf8.Valid(data) || bytes.Contains(data, []byte{0}):
-		return fmt.Errorf("%q is neither UTF-8 text nor a PNG, JPEG, GIF or WebP image. %s", path, fetch)
+		return suggest.Textf("%q is neither UTF-8 text nor a PNG, JPEG, GIF or WebP image", path).With(ways...).Err()
 	default:
 		a.Output = textfmt.Lines(string(data))
 	}
 	return nil
-}
-
-func savedArgument(saved bool) string {
-	if saved {
-		return `,"saved":true`
-	}
-	return ""
 }

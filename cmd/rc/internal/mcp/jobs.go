@@ -98,7 +98,8 @@ func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress fu
 			cancel()
 		}
 		if a, err = t.report(ctx, limited, OutputArgs{Job: o.id, Wait: int(wait.Seconds()), fetches: o.fetches}, progress); err != nil {
-			err = fmt.Errorf("job %s was submitted, but its state could not be read: %s. Try again: %s", o.id, failure.Text(err), next("output", `"job":%q`, o.id))
+			err = failure.Message(err).Within("job "+o.id+" was submitted, but its state could not be read: ", "").
+				With(callStep("Try again", "output", "job", o.id)).Err()
 		}
 	case <-limited.Done():
 		err = fmt.Errorf(`no controller has accepted the request yet; rc keeps retrying and uploading any synced files. For the result, repeat the call with "request_id":%q`, o.requestID)
@@ -111,7 +112,7 @@ func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress fu
 		return nil, err
 	}
 	if o.over = a.Ended; a.Ended && a.Output == "" && a.ExitCode == nil {
-		a.Message = strings.TrimSuffix(a.Message+". "+o.messages.sentences(), ". ") // such as why files could not be copied
+		a.Message = addSentences(a.Message, o.messages.sentences()) // such as why files could not be copied
 	} else {
 		a.Message += o.messages.warningLines()
 	}
@@ -151,7 +152,7 @@ func (t *Tools) others(ctx context.Context, a *Answer) string {
 		t.mu.Unlock()
 	}
 	if n := len(running) - job.MaxNamed; n > 0 {
-		running = append(running[:job.MaxNamed], fmt.Sprintf("%d more jobs have not finished: %s", n, next("status", "")))
+		running = append(running[:job.MaxNamed], fmt.Sprintf("%d more jobs have not finished: %s", n, next("status")))
 	}
 	text := ""
 	if running != nil {
@@ -305,7 +306,7 @@ func checkSync(dir string) error {
 		return &failure.Usage{Text: fmt.Sprintf("sync: %q is relative, and this server does not know your working directory; use an absolute path", dir)}
 	}
 	if err := job.CheckSync(dir); err != nil {
-		return &failure.Usage{Text: "sync: " + failure.Of(err).Message}
+		return failure.Misuse(failure.Of(err).Message.Within("sync: ", ""))
 	}
 	return nil
 }
@@ -433,7 +434,7 @@ func (t *Tools) await(ctx, limited context.Context, id string, progress func(str
 }
 
 // StateOf describes a job or a hold in one line, which can end with steps.
-func StateOf(view *wire.JobView) string { return attemptsText(view) + keptText(&view.Job) }
+func StateOf(view *wire.JobView) string { return addSentences(attemptsText(view), keptText(&view.Job)) }
 
 // attemptsText describes the present state of a job and its earlier attempts.
 func attemptsText(view *wire.JobView) string {

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -141,7 +142,7 @@ func (t *Tools) printDetails(ctx context.Context, w io.Writer, id string) error 
 
 // jobCalls returns the usual next calls for a job.
 func jobCalls(id string) string {
-	return fmt.Sprintf(textfmt.Step+"Logs: %s"+textfmt.Step+"Stop: %s", next("output", `"job":%q`, id), next("stop", `"job":%q`, id))
+	return suggest.Steps(callStep("Logs", "output", "job", id), stopStep("Stop", id)).LayOut()
 }
 
 func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
@@ -171,7 +172,7 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	mine, others := describe.ShownRows(o.Mine.Rows, table.FormatTable), describe.ShownRows(o.Others.Rows, table.FormatTable)
 	list := describe.PsListing(t.Now())
 	if len(mine) == 0 {
-		fmt.Fprintln(w, "You have no jobs. Next: "+next("preview", "")+", then "+next("run", `"command":"…"`))
+		fmt.Fprintln(w, "You have no jobs. Next: "+next("preview")+", then "+next("run", "command", blank))
 	} else {
 		fmt.Fprintln(w, "\nyour jobs:")
 		if err := list.Table(w, mine, false); err != nil {
@@ -295,10 +296,11 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 			out.WriteString(lines[1:] + "\n")
 		}
 		if len(e.Matching) > 0 {
-			fmt.Fprintf(&out, "Usage notes: %s\n", next("status", `"id":%q`, e.Matching[0]))
+			fmt.Fprintf(&out, "Usage notes: %s\n", next("status", "id", e.Matching[0]))
 		}
 	}
-	out.WriteString("Nothing was submitted. " + textfmt.Steps("Run a job: "+next("run", `"command":"…"`), "Reserve a GPU: "+next("hold", `"reason":"…","ttl":"1h"`)) + "\n")
+	steps := []suggest.Step{callStep("Run a job", "run", "command", blank), callStep("Reserve a GPU", "hold", "reason", blank, "ttl", "1h")}
+	out.WriteString(suggest.Text("Nothing was submitted").With(steps...).LayOut() + "\n")
 	return &Answer{Message: out.String() + strings.TrimPrefix(n.warningLines()+p.warnings, "\n")}, nil
 }
 
@@ -377,7 +379,7 @@ func (t *Tools) Stop(ctx context.Context, in StopArgs, _ func(string)) (*Answer,
 	case a.Ended:
 		a.Message = describe.Stop(j)
 	default:
-		a.Message = fmt.Sprintf("stopping %s. Wait for it to stop: %s", describe.JobName(j), next("output", `"job":%q,"wait":30`, j.ID))
+		a.Message = fmt.Sprintf("stopping %s. Wait for it to stop: %s", describe.JobName(j), next("output", "job", j.ID, "wait", 30))
 	}
 	return a, nil
 }

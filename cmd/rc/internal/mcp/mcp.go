@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/submit"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -75,11 +76,6 @@ type Answer struct {
 // text returns the answer for clients that show only text.
 func (a *Answer) text() string { return strings.TrimSuffix(a.Message+"\n\n"+a.Output, "\n\n") }
 
-// next returns the call of a tool for a message, such as: output {"job":"j-1","wait":30}.
-func next(tool, format string, args ...any) string {
-	return tool + " {" + fmt.Sprintf(format, args...) + "}"
-}
-
 // maxMessage limits the message of an answer, in bytes.
 const maxMessage = 12_000
 
@@ -91,7 +87,7 @@ func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, 
 	masked := t.secrets.mask.Text
 	if t.err != nil {
 		failed := errorFor(t.err, masked)
-		failed.answer.Message = textfmt.Line(advice(t.err)) + ". Then restart this MCP server"
+		failed.answer.Message = masked(advice(t.err, suggest.Text("Then restart this MCP server")))
 		failed.answer.Steps = append(failed.answer.Steps, failure.Step{Label: "Then restart this MCP server"})
 		return nil, failed
 	}
@@ -99,11 +95,11 @@ func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, 
 	defer cancel(nil)
 	stop := context.AfterFunc(t.ctx, func() { cancel(job.ErrInterrupted) })
 	defer stop()
-	a, err := tool(ctx, in, func(message string) { progress(masked(textfmt.StepsInline(message))) })
+	a, err := tool(ctx, in, func(message string) { progress(masked(message)) })
 	if err != nil {
 		return nil, errorFor(err, masked)
 	}
-	a.Message, a.Output = layOut(masked(a.Message)), masked(a.Output)
+	a.Message, a.Output = textfmt.Lines(masked(a.Message)), masked(a.Output)
 	if n := len(a.Message) - maxMessage; n > 0 {
 		half := maxMessage / 2
 		a.Message = fmt.Sprintf("%s\n[%d bytes omitted]\n%s", strings.ToValidUTF8(a.Message[:half], ""), n, strings.ToValidUTF8(a.Message[half+n:], ""))
@@ -112,26 +108,13 @@ func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, 
 		a.Message += "\nWarning: ignoring the configuration file: " + textfmt.Line(t.conf.FileErr.Error())
 	}
 	if others := t.others(ctx, a); others != "" {
-		a.Message += "\n" + layOut(others)
+		a.Message += "\n" + textfmt.Lines(others)
 	}
 	return a, nil
 }
 
-// layOut returns a message of several lines as it is sent, with each alternative on its own line.
-func layOut(message string) string {
-	lines := strings.Split(message, "\n")
-	for i, line := range lines {
-		if textfmt.HasAlternatives(line) {
-			lines[i] = textfmt.StepsBelow(line)
-		} else {
-			lines[i] = textfmt.StepsInline(line)
-		}
-	}
-	return textfmt.Lines(strings.Join(lines, "\n"))
-}
-
 // statusStep is the step to suggest after an error about an object that does not exist.
-const statusStep = "List the devices and your jobs: status {}"
+var statusStep = callStep("List the devices and your jobs", "status")
 
 // callError is the error of a call, with its structured form.
 type callError struct{ answer Answer }
@@ -140,41 +123,36 @@ func (e *callError) Error() string { return e.answer.Message }
 
 // errorFor returns the error that the client receives. masked hides the secrets in a text.
 func errorFor(err error, masked func(string) string) *callError {
-	f := failure.Of(err)
-	steps := failure.StepsOf(f.Message, f.Hint)
-	switch failure.CodeOf(err) {
-	// Do not suggest rc's --help, which describes the command line rather than the tools.
-	case failure.ExitUsage:
-	case failure.ExitNotFound:
-		steps = failure.StepsOf(f.Message, textfmt.Steps(statusStep))
-	default:
-		steps = f.NextSteps("")
-	}
+	f := failureOf(err)
+	steps := failure.ForPrograms(f.NextSteps())
 	for i, step := range steps {
 		whole := fmt.Sprint(step.Label, " ", step.Command, " ", step.Arguments)
 		if masked(whole) != whole { // a masked command would not work
 			steps[i] = failure.Step{Label: masked(step.Label)}
 		}
 	}
-	return &callError{Answer{Message: masked(layOut(advice(err))), Code: f.Code, Steps: steps}}
+	return &callError{Answer{Message: masked(advice(err)), Code: f.Code, Steps: steps}}
 }
 
-// advice returns an error with the next step for an agent.
-func advice(err error) string {
+// failureOf is failure.Of, with the next steps for an agent.
+func failureOf(err error) failure.Result {
 	f := failure.Of(err)
 	switch failure.CodeOf(err) {
-	case failure.ExitUsage:
-		f.Hint = "" // the message contains it
+	case failure.ExitUsage: // rc's --help describes the command line rather than the tools
+		f.Hint, f.Next = suggest.Message{}, nil
 	case failure.ExitNotFound:
-		f.Hint = statusStep
+		f.Hint, f.Next = suggest.Steps(statusStep), nil
 	}
-	if f.Hint != "" && strings.Contains(f.Message, textfmt.Step) {
-		return textfmt.CleanSteps(f.Message) + "\n" + textfmt.CleanSteps(f.Hint)
+	return f
+}
+
+// advice returns the text of an error, with the next steps for an agent and then more sentences.
+func advice(err error, more ...suggest.Message) string {
+	f := failureOf(err)
+	if !f.Hint.IsZero() {
+		f.Message.Text = strings.TrimSuffix(f.Message.Text, ".")
 	}
-	if f.Hint != "" {
-		f.Message = strings.TrimSuffix(f.Message, ".") + ". " + f.Hint
-	}
-	return textfmt.CleanSteps(f.Message)
+	return addSentences("", append([]suggest.Message{f.Message, f.Hint}, more...)...)
 }
 
 // cluster returns the access to jobs, whose events go to n. n may be nil.
@@ -197,15 +175,15 @@ func (t *Tools) track(ctx context.Context, n *notes) submit.Tracker {
 // notes contains what has happened to a job, for an answer. It is safe for concurrent use.
 type notes struct {
 	mu    sync.Mutex
-	texts []string
+	texts []suggest.Message
 	// warnings are also in texts.
-	warnings []string
+	warnings []suggest.Message
 }
 
 func (n *notes) record(e job.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.texts = append(n.texts, e.String())
+	n.texts = append(n.texts, job.MessageOf(e))
 	if tip, ok := e.(job.Tip); ok {
 		e = tip.Event
 	}
@@ -214,42 +192,39 @@ func (n *notes) record(e job.Event) {
 	}
 	switch e := e.(type) {
 	case job.Warning:
-		n.warnings = append(n.warnings, "Warning: "+e.Text)
+		n.warnings = append(n.warnings, suggest.Message(e).Within("Warning: ", ""))
 	case job.NoGPU, job.SlicesLeftOut, job.CopyNote:
-		n.warnings = append(n.warnings, "Warning: "+e.String())
+		n.warnings = append(n.warnings, job.MessageOf(e).Within("Warning: ", ""))
 	case job.VolumeNote:
-		n.warnings = append(n.warnings, "Note: "+e.Text)
+		n.warnings = append(n.warnings, suggest.Text("Note: "+e.Text))
 	}
 }
 
-// warningLines returns the warnings and volume notes for the end of a message, each on a new line.
-func (n *notes) warningLines() (lines string) {
+// allWarnings returns the warnings and volume notes.
+func (n *notes) allWarnings() []suggest.Message {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, text := range n.warnings {
-		lines += "\n" + textfmt.CleanSteps(text)
-	}
-	return lines
+	return slices.Clone(n.warnings)
 }
 
-func (n *notes) add(texts ...string) {
+// warningLines returns allWarnings for the end of a message, each on a new line.
+func (n *notes) warningLines() string { return newLines(n.allWarnings()...) }
+
+func (n *notes) add(texts ...suggest.Message) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.texts = append(n.texts, texts...)
 }
 
 // sentences returns the notes as one line, which can end with steps.
-func (n *notes) sentences() string {
+func (n *notes) sentences() suggest.Message {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.texts) == 0 {
-		return ""
-	}
 	texts := slices.Clone(n.texts)
 	for i := range len(texts) - 1 { // only the last note's steps are at the end
-		texts[i] = textfmt.Line(texts[i])
+		texts[i] = suggest.Text(texts[i].String())
 	}
-	return textfmt.CleanSteps(strings.Join(texts, ". "))
+	return suggest.Join(". ", texts...)
 }
 
 // explain adds why a tracker has given up to the notes, and returns them as the error. Other errors do
@@ -260,7 +235,7 @@ func (n *notes) explain(err error) error {
 		return err
 	}
 	n.add(aborted.Messages...)
-	return errors.New(n.sentences())
+	return n.sentences().Err()
 }
 
 // WaitArgs is how long a call waits.

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -92,17 +93,17 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	if job.Array != "" {
 		a.Message += ". It is a member of array " + job.Array
 	}
-	a.Message += warningsOf(job, t.Now()) + keptText(job)
-	if hint := nextSteps(view, t.canResumeAfter(ctx, job)); hint != "" {
-		a.Message = addSentence(a.Message, ". "+hint)
-	} else if a.Ended && job.Kind != describe.KindHold && (job.Files || job.Bundle != nil) && job.StartedAt != nil && !in.fetches {
-		a.Message = addSentence(a.Message, ". Download its results: "+next("fetch", `"job":%q`, job.ID))
+	hint := nextSteps(view, t.canResumeAfter(ctx, job))
+	hasResults := a.Ended && job.Kind != describe.KindHold && (job.Files || job.Bundle != nil) && job.StartedAt != nil
+	if hint.IsZero() && hasResults && !in.fetches {
+		hint = suggest.Text("Download its results: " + next("fetch", "job", job.ID))
 	}
-	a.Message = addSentence(a.Message, resultsText(job, in.fetches)) + cardText(t.hints().AdviseCard(ctx, job)) + unusedGPUText(job)
+	a.Message = addSentences(a.Message+warningsOf(job, t.Now()), keptText(job), hint, resultsText(job, in.fetches))
+	a.Message += cardText(t.hints().AdviseCard(ctx, job)) + unusedGPUText(job)
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
 		a.Message += t.adviceFor(ctx, job)
 		if !a.Ended && job.State != "running" {
-			a.Message += fmt.Sprintf("\n"+textfmt.Step+"Wait: %s"+textfmt.Step+"Stop: %s", next("output", `"job":%q,"wait":30`, job.ID), next("stop", `"job":%q`, job.ID))
+			a.Message += newLines(suggest.Steps(waitStep("Wait", job.ID), stopStep("Stop", job.ID)))
 		}
 		return a, nil
 	}
@@ -110,34 +111,27 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	defer cancel()
 	text, err := t.read(ctx, job.ID, in)
 	if failure.HasCode(err, failure.CodeNotOwner) {
-		a.Message += "\nIts output is private: " + failure.Text(err)
+		a.Message += newLines(failure.Message(err).Within("Its output is private: ", ""))
 		return a, nil
 	}
 	if err != nil {
-		a.Message += fmt.Sprintf("\nIts output could not be read: %s. Try again: %s", failure.Text(err), next("output", `"job":%q,"offset":%d`, job.ID, in.Offset))
+		a.Message += newLines(failure.Message(err).Within("Its output could not be read: ", "").
+			With(callStep("Try again", "output", "job", job.ID, "offset", in.Offset)))
 		return a, nil
 	}
 	a.Output, a.NextOffset = text.text, text.next
 	switch {
 	case !a.Ended:
-		a.Message += fmt.Sprintf("\nNot finished yet. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: %s",
-			next("output", `"job":%q,"offset":%d,"wait":30`, job.ID, text.next), next("stop", `"job":%q`, job.ID))
+		follow := callStep("Follow", "output", "job", job.ID, "offset", text.next, "wait", 30)
+		a.Message += newLines(suggest.Text("Not finished yet").With(follow, stopStep("Stop", job.ID)))
 	case text.cut:
-		a.Message += fmt.Sprintf("\n"+textfmt.Step+"More output: %s"+textfmt.Step+"Last lines: %s", next("output", `"job":%q,"offset":%d`, job.ID, text.next), next("output", `"job":%q,"tail":50`, job.ID))
+		a.Message += newLines(suggest.Steps(
+			callStep("More output", "output", "job", job.ID, "offset", text.next),
+			callStep("Last lines", "output", "job", job.ID, "tail", 50)))
 	case a.Output == "":
 		a.Message += "\nNo output"
 	}
 	return a, nil
-}
-
-// addSentence appends sentence, which must be empty or begin with ". ", to message. If message ends
-// with a step, the sentence goes on a new line, so that it does not become part of the step.
-func addSentence(message, sentence string) string {
-	lastLine := message[strings.LastIndex(message, "\n")+1:]
-	if sentence != "" && strings.Contains(lastLine, textfmt.Step) {
-		return message + "\n" + strings.TrimPrefix(sentence, ". ")
-	}
-	return message + sentence
 }
 
 // warningsOf returns sentences with what rc run prints about a job besides its state, or "".
@@ -159,37 +153,37 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 }
 
 // nextSteps returns what an agent should know about a job or a hold in its state. resume is as in keptCalls.
-func nextSteps(view *wire.JobView, resume bool) string {
+func nextSteps(view *wire.JobView, resume bool) suggest.Message {
 	job := &view.Job
 	switch {
 	case job.HeldFor != "" && job.State == "running":
-		return "In a shell, a corrected rc service set " + job.HeldFor + " gets its devices without queueing"
+		return suggest.Text("In a shell, a corrected rc service set " + job.HeldFor + " gets its devices without queueing")
 	case job.HeldAfter != "" && job.State == "running":
-		return keptCalls(job.ID, job.HeldAfter, resume)
+		return suggest.Steps(keptCalls(job.ID, job.HeldAfter, resume)...)
 	case job.Kind == describe.KindHold && job.State == "running":
-		return fmt.Sprintf(textfmt.Step+"Use it: %s"+textfmt.Step+"Extend it: %s"+textfmt.Step+"Release it when you are done: %s",
-			next("run", `"in":%q,"command":"…"`, job.ID), next("extend", `"job":%q,"by":"1h"`, job.ID), next("stop", `"job":%q`, job.ID))
+		return suggest.Steps(runInStep("Use it", job.ID), callStep("Extend it", "extend", "job", job.ID, "by", "1h"),
+			stopStep("Release it when you are done", job.ID))
 	case job.State == "queued":
 		text := ""
 		if view.Waiting == nil {
 		} else if id, hold := describe.OwnJob(view); hold {
-			text = fmt.Sprintf("%s is your hold. Use it: %s", id, next("run", `"in":%q,"command":"…"`, id))
+			text = fmt.Sprintf("%s is your hold. Use it: %s", id, next("run", "in", id, "command", blank))
 		} else if id != "" {
 			text = id + " is your job"
 		}
 		if job.Files {
 			text += ". Its files are uploaded once a device is assigned. If this client exits first, the job is cancelled"
 		}
-		return strings.TrimPrefix(text, ". ")
+		return suggest.Text(strings.TrimPrefix(text, ". "))
 	case !client.Terminal(job) || job.Kind == describe.KindHold:
-		return ""
+		return suggest.Message{}
 	case job.Origin != "" && job.Origin != "job" && job.Origin != describe.OriginUser:
 		if describe.CanResume(job) && job.Service == "" {
-			return "The program is not the cause. Continue with its files: " + next("again", `"job":%q,"resume":true`, job.ID)
+			return suggest.Text("The program is not the cause. Continue with its files: " + next("again", "job", job.ID, "resume", true))
 		}
-		return "The program is not the cause; run it again"
+		return suggest.Text("The program is not the cause; run it again")
 	}
-	return ""
+	return suggest.Message{}
 }
 
 // excerpt is a part of the output of a job.
@@ -239,7 +233,7 @@ func (t *Tools) read(ctx context.Context, id string, in OutputArgs) (excerpt, er
 }
 
 func nextCall(id string, offset int64) string {
-	return next("output", `"job":%q,"offset":%d`, id, offset)
+	return next("output", "job", id, "offset", offset)
 }
 
 // errLimit ends the reading of an output.

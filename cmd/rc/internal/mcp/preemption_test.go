@@ -75,7 +75,7 @@ func TestAnAgentGetsOnlyAdviceThatItsToolsCanFollow(t *testing.T) {
 func TestTheAdviceAfterAFailedStartIsToCorrectTheService(t *testing.T) {
 	failed := wire.Job{ID: "j-2", Service: "llm", KeptBy: "j-3"}
 	hold := wire.Job{ID: "j-3", State: "running", HeldAfter: "j-2", HeldFor: "llm"}
-	for _, text := range []string{keptText(&failed), nextSteps(&wire.JobView{Job: hold}, false)} {
+	for _, text := range []string{keptText(&failed).String(), nextSteps(&wire.JobView{Job: hold}, false).String()} {
 		if !strings.Contains(text, "rc service set llm") || strings.Contains(text, "again") {
 			t.Errorf("the advice is %q", text)
 		}

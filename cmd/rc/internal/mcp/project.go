@@ -69,7 +69,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 	}
 	report, warnings, err := p.Apply(t.conf)
 	for _, text := range warnings {
-		p.warnings += "\nWarning: " + textfmt.CleanSteps(text)
+		p.warnings += "\nWarning: " + textfmt.Line(text)
 	}
 	if names := job.UnmaskedSecrets(p.Env, t.secrets.names); names != nil {
 		p.warnings += "\nWarning: " + textfmt.Line(job.UnmaskedText(names)+"; the user can pass it with rc mcp --secret "+strings.Join(names, ","))

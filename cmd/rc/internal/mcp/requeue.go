@@ -57,6 +57,6 @@ func (t *Tools) Requeue(ctx context.Context, in RequeueArgs, _ func(string)) (*A
 	if err != nil {
 		text += ". Not all were stopped: " + advice(err)
 	}
-	a.Message = text + ". Wait for it: " + next("output", `"job":%q,"wait":30`, in.Job)
+	a.Message = text + ". Wait for it: " + next("output", "job", in.Job, "wait", 30)
 	return a, nil
 }

@@ -61,11 +61,11 @@ func TestAnAgentRequestsDefaultRetriesUnlessTheProjectSetsThem(t *testing.T) {
 
 func TestAnAgentIsAdvisedToResumeAfterAFaultOfTheHost(t *testing.T) {
 	view := wire.JobView{Job: wire.Job{ID: "j-1", State: "lost", Origin: "host"}}
-	if text := nextSteps(&view, false); strings.Contains(text, "resume") {
+	if text := nextSteps(&view, false).String(); strings.Contains(text, "resume") {
 		t.Errorf("without files: %s", text)
 	}
 	view.Job.Work = &wire.Work{Hosts: []string{"box"}}
-	if text := nextSteps(&view, false); !strings.Contains(text, `"job":"j-1","resume":true`) {
+	if text := nextSteps(&view, false).String(); !strings.Contains(text, `"job":"j-1","resume":true`) {
 		t.Errorf("with files: %s", text)
 	}
 }

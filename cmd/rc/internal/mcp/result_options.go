@@ -2,12 +2,13 @@ package mcp
 
 import (
 	"cmp"
+	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -35,22 +36,23 @@ func (in ResultOptions) changeResults(o client.AgainOptions) (client.AgainOption
 }
 
 // resultsText returns sentences with the notes of a job, and with the state of its results after its end.
-func resultsText(j *wire.Job, fetches bool) (text string) {
+func resultsText(j *wire.Job, fetches bool) suggest.Message {
+	var sentences []string
 	for _, note := range describe.Notes(j) {
-		text += ". Note: " + textfmt.Line(note.Message)
+		sentences = append(sentences, "Note: "+note.Message)
 	}
-	if !describe.StoresAtEnd(j) {
-		return text
-	}
-	text += ". Results: " + textfmt.Line(describe.ResultsAtEnd(j))
-	if rest := describe.RestText(j); rest != "" {
-		text += ". Outside its results paths: " + textfmt.Line(rest)
-	}
-	if !describe.NothingToFetch(j) {
-		text += ". " + textfmt.Step + "List or read them: " + next("files", `"job":%q`, j.ID)
-		if fetch := describe.FetchCommand(j); fetch != "" && !fetches {
-			text += textfmt.Step + "In a shell, fetch them with: " + textfmt.Line(fetch)
+	var steps []suggest.Step
+	if describe.StoresAtEnd(j) {
+		sentences = append(sentences, "Results: "+describe.ResultsAtEnd(j))
+		if rest := describe.RestText(j); rest != "" {
+			sentences = append(sentences, "Outside its results paths: "+rest)
+		}
+		if !describe.NothingToFetch(j) {
+			steps = append(steps, callStep("List or read them", "files", "job", j.ID))
+			if !fetches {
+				steps = append(steps, suggest.RC("In a shell, fetch them with", "fetch", j.ID))
+			}
 		}
 	}
-	return text
+	return suggest.Text(strings.Join(sentences, ". ")).With(steps...)
 }

@@ -31,7 +31,7 @@ func (t *Tools) printServices(ctx context.Context, w io.Writer) error {
 	if n := len(all) - len(first); n > 0 {
 		more = fmt.Sprintf("and %d more; rc service list shows all\n", n)
 	}
-	_, err = fmt.Fprintf(w, "%sDetails and URL: %s\n", more, next("status", `"id":%q`, first[0].Name))
+	_, err = fmt.Fprintf(w, "%sDetails and URL: %s\n", more, next("status", "id", first[0].Name))
 	return err
 }
 
@@ -41,7 +41,7 @@ func (t *Tools) serviceStatus(ctx context.Context, s *wire.Service) (*Answer, er
 	err := describe.PrintService(&out, t.cluster(nil).DescribeService(ctx, s), t.Now())
 	out.WriteString("For an address and a token on this machine, run in the background: rc forward " + s.Name + " -o json\n")
 	if s.JobState != "" {
-		out.WriteString("Output, for its owner: " + next("output", `"job":%q,"tail":50`, s.Name) + "\n")
+		out.WriteString("Output, for its owner: " + next("output", "job", s.Name, "tail", 50) + "\n")
 	}
 	return &Answer{Message: out.String()}, err
 }

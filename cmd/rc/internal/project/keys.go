@@ -219,7 +219,7 @@ func parseLocalPath(text string) (string, error) {
 func parseResult(text string) (string, error) {
 	paths, err := joboption.ResultPaths("", []string{text})
 	if err != nil {
-		return "", errors.New(strings.TrimPrefix(failure.Of(err).Message, ": "))
+		return "", errors.New(strings.TrimPrefix(failure.Of(err).Message.Text, ": "))
 	}
 	return paths[0], checkPath(text)
 }

@@ -14,9 +14,11 @@ import (
 	"rcd/cmd/rc/internal/cli/config"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/foreign"
+	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/suggest"
 )
 
 // Names are the commands of Slurm that rc supports.
@@ -77,14 +79,14 @@ func (c *Call) Options(yield func(option, text string) bool) {
 func (c *Call) Run(ctx context.Context, follow Follower) int {
 	err := c.run(ctx, follow)
 	if aborted, ok := errors.AsType[*job.Aborted](err); ok {
-		c.logf("error: %s", aborted)
+		c.log(suggest.Join(". ", aborted.Messages...).Within("error: ", ""))
 		return exitError
 	}
 	if code, ok := errors.AsType[failure.Exit](err); ok {
 		return int(code)
 	}
 	if err != nil {
-		c.logf("error: %s", failure.Text(err))
+		c.logError("error: ", err)
 		return exitError
 	}
 	return failure.ExitOK
@@ -129,7 +131,7 @@ func (c *Call) connectFor(follows bool) (job.Cluster, error) {
 	conf.Follows = follows
 	conf.Clock = &client.Clock{Local: time.Now}
 	api, err := conf.NewClient(client.Options{Notify: func(n client.Notice) { c.logf("%s", n) }})
-	return job.Cluster{Client: api, Config: conf, Now: conf.Clock.Now, Events: func(e job.Event) { c.logf("%s", e) }}, err
+	return job.Cluster{Client: api, Config: conf, Now: conf.Clock.Now, Events: func(e job.Event) { c.log(job.MessageOf(e)) }}, err
 }
 
 // process returns the call for package runner.
@@ -137,6 +139,14 @@ func (c *Call) process() *runner.Process { return (*runner.Process)(c) }
 
 // logf prints one message to stderr. Control characters are escaped.
 func (c *Call) logf(format string, args ...any) { c.process().Logf(format, args...) }
+
+// log is like logf, for a message with next steps.
+func (c *Call) log(m suggest.Message) {
+	_, _ = fmt.Fprintf(c.Stderr, "%s: %s\n", c.Name, term.LayOut(c.Stderr, m))
+}
+
+// logError prints an error and its next steps after a prefix.
+func (c *Call) logError(prefix string, err error) { c.log(failure.Message(err).Within(prefix, "")) }
 
 // getenv returns a variable of the command, or "".
 func (c *Call) getenv(name string) string { return c.process().Getenv(name) }

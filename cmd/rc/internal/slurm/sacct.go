@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/cli/human"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 )
 
 // sacctDefaultFormat is that of Slurm without Account and AllocCPUS.
@@ -154,7 +156,7 @@ func (c *Call) sacct(ctx context.Context) error {
 		selection.endedWithin = max(cluster.Now().Sub(since), time.Nanosecond)
 	}
 	if selection.refs == nil && selection.endedWithin > longestListed {
-		return errors.New("--starttime can be at most 7 days ago; for older jobs, use -j, or see: rc jobs")
+		return suggest.Text("--starttime can be at most 7 days ago; for older jobs, use -j").With(steps.ListJobs).Err()
 	}
 	records, err := selection.records(ctx, cluster)
 	if err != nil && !errors.Is(err, errUnknownJob) { // as in Slurm, an unknown job only has no line

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/auth/jobtoken"
 	"rcd/internal/auth/login"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -83,7 +84,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 // reportProblems prints what is wrong with the options, and returns the exit code.
 func (c *Call) reportProblems(problems []error) error {
 	for _, problem := range problems[:min(len(problems), maxProblems)] {
-		c.logf("error: %s", problem)
+		c.log(suggest.Of(problem).Within("error: ", ""))
 	}
 	if len(problems) > maxProblems {
 		c.logf("error: stopped after %d errors; correct these, and submit again", maxProblems)
@@ -118,7 +119,7 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 		Preemptible: o.Preemptible, Setup: o.Setup != "",
 	})
 	if err != nil {
-		c.logf("could not check the request with the cluster: %s", failure.Text(err))
+		c.logError("could not check the request with the cluster: ", err)
 		return
 	}
 	for _, reason := range e.Reasons {
@@ -156,7 +157,7 @@ func (r *submission) submit(ctx context.Context, s *sbatchSettings, t submit.Tra
 	case failure.HasCode(err, "runtime_above_ceiling"):
 		return aboveCeiling(t, o, err)
 	case failure.HasCode(err, failure.CodeNoMatch) && !r.Attached && (o.CPUs > 0 || o.MemoryBytes > 0):
-		return fmt.Errorf("%s. Options before the file override the script, such as: sbatch -c 1 --mem=0 FILE", failure.Text(err))
+		return failure.Message(err).Within("", ". Options before the file override the script, such as: sbatch -c 1 --mem=0 FILE").Err()
 	case err == nil && t.Copies:
 		defer t.KeepQueued()()
 		err = t.SendFiles()
@@ -205,7 +206,8 @@ func (c *Call) followBatch(ctx context.Context, t submit.Tracker, parsable, wait
 	}
 	ended, err := awaitBatch(ctx, t)
 	if err != nil {
-		return fmt.Errorf("job %s continues, but its result could not be read: %s. Wait for it: rc wait %s", number, failure.Text(err), id)
+		return failure.Message(err).Within("job "+number+" continues, but its result could not be read: ", "").
+			With(suggest.RC("Wait for it", "wait", id)).Err()
 	}
 	if t.Array != nil {
 		t.ReportArray(ctx, t.Array)

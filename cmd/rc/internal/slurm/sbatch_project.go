@@ -9,6 +9,7 @@ import (
 
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -42,9 +43,9 @@ func (c *Call) requireProjectOnHosts(ctx context.Context, s *sbatchSettings, r *
 	}
 	problem := fmt.Sprintf("your directory is not available to jobs on %s, and sbatch uploads files only with --sync", shortList(lacking))
 	if len(having) == 0 || len(hosts)-len(lacking) < r.shape.hosts {
-		return fmt.Errorf("%s. %s", problem, textfmt.Steps(
-			"Upload the project: add "+r.syncOptions(root)+" before the script",
-			"Use a directory on the host: add --chdir=DIR before the script"))
+		return suggest.Text(problem).With(
+			suggest.Advice("Upload the project: add "+r.syncOptions(root)+" before the script"),
+			suggest.Advice("Use a directory on the host: add --chdir=DIR before the script")).Err()
 	}
 	c.logf("%s; the job will run on another host", problem)
 	r.terms = append(r.terms, "host!="+strings.Join(lacking, ",host!="))

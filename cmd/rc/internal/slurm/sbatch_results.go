@@ -31,7 +31,7 @@ func readResultsRequest(s *sbatchSettings) (q resultsRequest) {
 			paths, err := joboption.ResultPaths(o.String(), []string{o.value})
 			q.paths = append(q.paths, paths...)
 			if err != nil {
-				s.problems = append(s.problems, errors.New(failure.Of(err).Message))
+				s.problems = append(s.problems, failure.Of(err).Message.Err())
 			}
 		case "from":
 			q.sources = append(q.sources, splitOutsideBrackets(o.value)...)

@@ -105,11 +105,11 @@ func (c *Call) scancel(ctx context.Context) error {
 		if result == nil || errors.Is(result, client.ErrNotCancellable) || failure.HasCode(result, wire.CodeNotFound) {
 			continue
 		}
-		cause := failure.Text(result)
+		prefix := "error: Kill job error on job id " + shown[id] + ": "
 		if errors.Is(result, client.ErrForbidden) {
-			cause = "Access/permission denied: " + cause
+			prefix += "Access/permission denied: "
 		}
-		c.logf("error: Kill job error on job id %s: %s", shown[id], cause)
+		c.logError(prefix, result)
 		err = failure.Exit(exitError)
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -143,7 +144,7 @@ func (c *Call) showHostnames(ctx context.Context, lists []string) error {
 	own, _ := expandHosts(c.getenv("SLURM_JOB_NODELIST")) // without a valid list, all names stay
 	// Scripts use the output without a check, and a name is more useful to them than nothing.
 	if err := c.process().ReplaceUnresolved(ctx, hosts, own); err != nil {
-		c.logf("warning: some of these names may not resolve, and their addresses are unknown: %s", failure.Text(err))
+		c.logError("warning: some of these names may not resolve, and their addresses are unknown: ", err)
 	}
 	_, err = fmt.Fprintln(c.Stdout, strings.Join(hosts, "\n"))
 	return err
@@ -160,7 +161,7 @@ func (c *Call) requeue(ctx context.Context, words []string) (err error) {
 	}
 	for _, ref := range refs {
 		if failed := c.requeueRef(ctx, ref); failed != nil {
-			c.logf("error: %s", failure.Text(failed))
+			c.logError("error: ", failed)
 			err = failure.Exit(exitError)
 		}
 	}
@@ -185,7 +186,7 @@ func (c *Call) requeueRef(ctx context.Context, ref jobRef) error {
 		if r := records[0]; r.array != 0 && !r.picked {
 			id = model.ArrayID(r.array)
 		}
-		return fmt.Errorf("job %s has ended; to run it as a new job, use: rc again %s%s", ref.text, id, cluster.ResumeFlag(ctx, id))
+		return suggest.Textf("job %s has ended", ref.text).With(cluster.AgainStep(ctx, "Run it as a new job", id)).Err()
 	}
 	running := slices.DeleteFunc(records, func(r jobRecord) bool { return r.state != stateRunning }) // a pending job keeps its place
 	return job.ForEachAtOnce(ctx, len(running), func(ctx context.Context, i int) error {
@@ -220,7 +221,8 @@ func (c *Call) requeueOwnJob(ctx context.Context, ref jobRef) (done bool, err er
 
 func requeueJob(ctx context.Context, api *client.Client, j *wire.Job, submitter string) error {
 	if job.IsBatch(j) && j.Retries == 0 {
-		return fmt.Errorf("job %s was submitted with --no-requeue; to requeue it anyway, use: rc requeue %s", strings.TrimPrefix(j.ID, "j-"), j.ID)
+		return suggest.Textf("job %s was submitted with --no-requeue", strings.TrimPrefix(j.ID, "j-")).
+			With(suggest.RC("Requeue it anyway", "requeue", j.ID)).Err()
 	}
 	_, err := api.Requeue(ctx, j.ID, submitter)
 	return err

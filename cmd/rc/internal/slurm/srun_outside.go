@@ -16,7 +16,7 @@ import (
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/submit"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // Foreground is the job of an srun that runs outside of a job. It is a job like that of sbatch, whose script is one step.
@@ -215,15 +215,16 @@ func (r *submission) checkTerminal(s *sbatchSettings) {
 
 // errOtherJob returns the error for a step in a job whose token srun does not have.
 func errOtherJob(id string, q outsideRequest, command []string) error {
-	var words []string
-	for _, word := range command {
-		words = append(words, textfmt.ShellWord(word))
+	args := []string{"exec"}
+	if q.terminal {
+		args = append(args, "--tty")
 	}
-	line := fmt.Sprintf("rc exec%s %s -- %s", ttyFlag(q.terminal), textfmt.ShellWord("j-"+id), strings.Join(words, " "))
+	args = slices.Concat(args, []string{"j-" + id, "--"}, command)
 	if q.jobID == "" {
-		return fmt.Errorf("SLURM_JOB_ID is set, but RC_JOB_TOKEN is not; unset it for a new job, or use: %s", line)
+		return suggest.Text("SLURM_JOB_ID is set, but RC_JOB_TOKEN is not; unset it for a new job").
+			With(suggest.RC("Or run the command in that job", args...)).Err()
 	}
-	return fmt.Errorf("--jobid works only inside that job; from here, use: %s", line)
+	return suggest.Text("--jobid works only inside that job").With(suggest.RC("Run the command from here", args...)).Err()
 }
 
 func ttyFlag(terminal bool) string {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rcd/filecopy"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -45,7 +46,7 @@ func (a *adder) surveyDir(ctx context.Context, hosts []string) (found dirSurvey)
 }
 
 // commandOn returns the user's command with --on set to the given hosts.
-func (a *adder) commandOn(hosts ...[]string) string {
+func (a *adder) commandOn(hosts ...[]string) []string {
 	return a.commandWith(func(o *AddOptions) { o.On = slices.Sorted(slices.Values(slices.Concat(hosts...))) })
 }
 
@@ -57,15 +58,19 @@ func (a *adder) explainOmittedHosts() {
 		return
 	}
 	if off := a.survey.unchecked; len(off) > 0 {
-		a.Warn(fmt.Sprintf("left out %s, where rc could not check %q; jobs will not run there. If that directory is shared storage, run this when rc hosts shows %[1]s as ready: %[3]s",
-			strings.Join(off, ", "), a.dir, a.commandOn(a.entry.Hosts, off)))
+		names := strings.Join(off, ", ")
+		label := "If that directory is shared storage, run this when rc hosts shows " + names + " as ready"
+		a.Warn(suggest.Textf("left out %s, where rc could not check %q; jobs will not run there", names, a.dir).
+			With(suggest.Sequence(label, a.commandOn(a.entry.Hosts, off))))
 	}
 	if lacking := a.survey.lacking; len(lacking) > 0 && path.IsAbs(a.dir) {
-		a.Note(fmt.Sprintf("left out %s, where %q does not exist. "+textfmt.Step+"If you mount it there, run: %s", strings.Join(lacking, ", "), a.dir, a.commandOn(a.entry.Hosts, lacking)))
+		a.Note(suggest.Textf("left out %s, where %q does not exist", strings.Join(lacking, ", "), a.dir).
+			With(suggest.Sequence("If you mount it there, run", a.commandOn(a.entry.Hosts, lacking))))
 	}
 	if others := slices.DeleteFunc(a.hostsOf(model.Volume{}), a.entry.IsOn); len(others) > 0 && a.listed != nil {
-		a.Note(fmt.Sprintf("the volume keeps its hosts, so jobs will not run on %s. If %q is shared storage, use every host: %s",
-			strings.Join(others, ", "), a.dir, a.commandOn(a.entry.Hosts, others)))
+		a.Note(suggest.Textf("the volume keeps its hosts, so jobs will not run on %s", strings.Join(others, ", ")).
+			With(suggest.Sequence(fmt.Sprintf("If %q is shared storage, use every host", a.dir),
+				a.commandOn(a.entry.Hosts, others))))
 	}
 }
 
@@ -81,8 +86,9 @@ func (a *adder) warnOfSeparateDirs(host string, status filecopy.VolumeStatus) {
 	// This is only a warning, because some FUSE file systems number their inodes separately on each
 	// host.
 	if status.Inode != a.first.Inode {
-		a.Warn(fmt.Sprintf("%s and %s appear to have separate directories named %q, so a job's files depend on its host. "+textfmt.Step+"Use only one: %s",
-			a.first.host, host, a.dir, a.commandOn([]string{a.first.host})))
+		a.Warn(suggest.Textf("%s and %s appear to have separate directories named %q, so a job's files depend on its host",
+			a.first.host, host, a.dir).
+			With(suggest.Sequence("Use only one", a.commandOn([]string{a.first.host}))))
 	}
 }
 
@@ -99,7 +105,7 @@ func (a *adder) warnOfJobAccount(host string, status filecopy.VolumeStatus) {
 	})
 	if usesAnotherAccount {
 		a.warnedOfAccount = true
-		a.Warn(fmt.Sprintf("your jobs on %s run as %s, so by default your own login cannot read or delete the files that they write to %q. That requires run_as: submitter, which an administrator can set; until then, read the files with rc cp, and delete them in a job",
+		a.Warn(suggest.Textf("your jobs on %s run as %s, so by default your own login cannot read or delete the files that they write to %q. That requires run_as: submitter, which an administrator can set; until then, read the files with rc cp, and delete them in a job",
 			host, textfmt.Line(status.Account), status.Path))
 	}
 }

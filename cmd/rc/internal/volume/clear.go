@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -96,7 +97,7 @@ func (s *Session) locatePath(ctx context.Context, typed string) (v located, belo
 	name := s.localPath(volumeentry.MountPoint(s.File.Root, s.File.Here, typed))
 	at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return isWithin(name, s.localPath(e.Path)) })
 	if at < 0 {
-		return v, "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project. "+textfmt.Step+"See: rc volume list", typed))
+		return v, "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project", typed), showVolumes)
 	}
 	if v, err = s.locateEntry(ctx, s.File.Entries[at]); err != nil {
 		return v, "", err
@@ -135,7 +136,7 @@ func (s *Session) prepareDeletion(ctx context.Context, d *deletion) error {
 		return err
 	}
 	if len(jobs) > 0 {
-		s.Warn(fmt.Sprintf("volume %q is in use by %s, which may still need these files", s.shown(d.entry.Path), s.nameUses(jobs)))
+		s.Warn(suggest.Textf("volume %q is in use by %s, which may still need these files", s.shown(d.entry.Path), s.nameUses(jobs)))
 	}
 	// With --on, skip the warning: checkOldCopy has already verified that the volume's current
 	// hosts have an up-to-date copy.
@@ -151,7 +152,7 @@ func (s *Session) warnOfOnlyCopies(ctx context.Context, d *deletion) {
 	for _, host := range d.entry.Hosts {
 		there, err := s.readCopy(ctx, host, d.dir)
 		if err != nil { // a failed check must not prevent the deletion
-			s.Warn("cannot check which files you have downloaded: " + failure.Text(err))
+			s.Warn(failure.Message(err).Within("cannot check which files you have downloaded: ", ""))
 			return
 		}
 		for name, e := range there.tree {
@@ -171,10 +172,10 @@ func (s *Session) warnOfOnlyCopies(ctx context.Context, d *deletion) {
 	largest := slices.MaxFunc(names, func(a, b string) int { return cmp.Compare(sizes[a], sizes[b]) })
 	shown := s.shown(path.Join(d.entry.Path, largest))
 	if len(names) == 1 {
-		s.Warn(fmt.Sprintf("%q (%s) was never downloaded, or your copy is missing or different", shown, textfmt.Size(total)))
+		s.Warn(suggest.Textf("%q (%s) was never downloaded, or your copy is missing or different", shown, textfmt.Size(total)))
 		return
 	}
-	s.Warn(fmt.Sprintf("%s (%s) were never downloaded, or your copies are missing or different; the largest is %q",
+	s.Warn(suggest.Textf("%s (%s) were never downloaded, or your copies are missing or different; the largest is %q",
 		textfmt.Count(len(names), "file"), textfmt.Size(total), shown))
 }
 
@@ -204,7 +205,7 @@ func (s *Session) confirmDeletions(ctx context.Context, all []*deletion) error {
 	}
 	// Repeat the warnings, because --yes skips the prompt that includes them.
 	for _, warning := range warnings {
-		s.Warn(warning)
+		s.Warn(suggest.Text(warning))
 	}
 	return nil
 }
@@ -222,7 +223,7 @@ func (s *Session) confirmSharing(ctx context.Context, v model.Volume) (restore f
 				return err
 			}
 			// Repeat the warning, because --yes skips the prompt that includes it.
-			s.Warn(sharingWarning + others)
+			s.Warn(suggest.Text(sharingWarning + others))
 			return nil
 		}
 	}
@@ -242,7 +243,7 @@ func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost stri
 		return err
 	}
 	if !old.Exists && !old.Incomplete {
-		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. "+textfmt.Step+"See: rc volume list", oldHost))
+		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume", oldHost), showVolumes)
 	}
 	for _, host := range v.Hosts {
 		current, err := s.readCopy(ctx, host, v.Dir)
@@ -253,7 +254,7 @@ func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost stri
 			return err
 		}
 		if names := notIn(current.tree, old.tree); len(names) > 0 {
-			s.Warn(fmt.Sprintf("%s lacks some files of the old copy, such as %q", host, names[0]))
+			s.Warn(suggest.Textf("%s lacks some files of the old copy, such as %q", host, names[0]))
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -81,7 +81,8 @@ func (s *Session) checkDeletion(ctx context.Context, d *deletion) (jobs uses, _ 
 		return nil, err
 	}
 	if len(hosts) == 0 {
-		return nil, failure.NotFound(fmt.Sprintf("the volume does not exist on %s. "+textfmt.Step+"Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
+		return nil, failure.NotFound(fmt.Sprintf("the volume does not exist on %s", strings.Join(s.hostsOf(d.entry), ", ")),
+			suggest.Sequence("Create it", s.volumeCommand("add", d.entry.Path)))
 	}
 	d.entry.Hosts = hosts
 	all, err := s.usesOf(ctx, d.volume())
@@ -91,7 +92,7 @@ func (s *Session) checkDeletion(ctx context.Context, d *deletion) (jobs uses, _ 
 	jobs = all.jobs()
 	if len(jobs) > 0 && d.covers(".") {
 		jobs = jobs.withServices()
-		return nil, refuse("volume %q is in use by %s. %s", s.shown(d.entry.Path), s.nameUses(jobs), s.stepsToEnd(jobs))
+		return nil, refusal(suggest.Textf("volume %q is in use by %s", s.shown(d.entry.Path), s.nameUses(jobs)).With(s.stepsToEnd(jobs)...))
 	}
 	return jobs, nil
 }
@@ -129,7 +130,7 @@ func (s *Session) deletePath(ctx context.Context, d *deletion, below string) (fo
 	for _, host := range d.entry.Hosts {
 		err := s.Cluster.Client.AuditVolumeClearing(ctx, host, wire.VolumeClearing{Submitter: s.Submitter, Dir: d.dir, Path: below})
 		if err != nil && ctx.Err() == nil {
-			s.Warn("cannot record the deletion in the audit log: " + failure.Text(err))
+			s.Warn(failure.Message(err).Within("cannot record the deletion in the audit log: ", ""))
 		}
 		err = s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
 			if d.oldHost != "" {

@@ -19,7 +19,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/files/volumedir"
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -103,14 +103,15 @@ func (a *adder) readEntry(ctx context.Context) error {
 		// to this entry's hosts, so refuse.
 		if !slices.ContainsFunc(v.copies.Hosts, v.IsOn) {
 			current := model.Volume{Hosts: v.copies.Hosts, Dir: v.Dir}.Location()
-			return refuse("%s lists %s, but another checkout or branch uses that volume at %s. "+textfmt.Step+"Use that copy: %s",
-				a.File.Name, v.Location(), current, a.volumeCommand("add", entry.Path, "--attach", current))
+			return refusal(suggest.Textf("%s lists %s, but another checkout or branch uses that volume at %s",
+				a.File.Name, v.Location(), current).
+				With(suggest.Sequence("Use that copy", a.volumeCommand("add", entry.Path, "--attach", current))))
 		}
 		a.entry.Hosts = v.copies.Hosts // another branch may list more copies
 		a.listed.Hosts = a.entry.Hosts
 	}
 	if a.Convert && a.inFile == nil {
-		return failure.NotFound(fmt.Sprintf("%s has no entry for %q to convert. "+textfmt.Step+"See: rc volume list", a.File.Name, a.Path))
+		return failure.NotFound(fmt.Sprintf("%s has no entry for %q to convert", a.File.Name, a.Path), showVolumes)
 	}
 	return nil
 }
@@ -162,7 +163,8 @@ func (a *adder) chooseAttached(ctx context.Context) error {
 	for _, host := range copies.Hosts {
 		status, err := a.inspect(ctx, host, dir, filecopy.VolumeQuery{})
 		if err != nil && slices.ContainsFunc(copies.Left, v.IsOn) {
-			return refuse("you have moved the volume to %s, so %s may be an old copy, and rc cannot check that: %s", host, a.Attach, failure.Text(err))
+			text := fmt.Sprintf("you have moved the volume to %s, so %s may be an old copy, and rc cannot check that: ", host, a.Attach)
+			return refusal(failure.Message(err).Within(text, ""))
 		}
 		if !status.Exists {
 			return nil
@@ -252,7 +254,7 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 		a.survey = a.surveyDir(ctx, all)
 		having := slices.Clone(a.survey.having)
 		if path.IsAbs(a.dir) && len(having) == len(all) {
-			a.Note(fmt.Sprintf("every host has %s, so jobs can run on any; if it is not shared storage, choose a host with --on", a.dir))
+			a.Note(suggest.Textf("every host has %s, so jobs can run on any; if it is not shared storage, choose a host with --on", a.dir))
 			return nil
 		}
 		if path.IsAbs(a.dir) && len(having) > 0 && len(a.survey.lacking) == 0 && len(having) <= model.MaxVolumeHosts {
@@ -274,20 +276,21 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 	}
 	switch len(candidates) {
 	case 0:
-		return refuse("the cluster has no hosts. " + textfmt.Step + "See: rc hosts")
+		return refusal(suggest.Text("the cluster has no hosts").With(showHosts))
 	case 1:
 		a.entry.Hosts = candidates
 		return nil
 	}
-	rest := ""
+	var rest suggest.Step
 	if a.all {
-		rest = " && " + a.Cluster.SlotCommand(volumestate.Slot{Checkout: a.File.Checkout, Profile: a.Profile}, "add")
+		rest = a.Cluster.SlotStep("Add the others", volumestate.Slot{Checkout: a.File.Checkout, Profile: a.Profile}, "add")
 	}
-	example := a.commandWith(func(o *AddOptions) { o.On = candidates[:1] }) + rest
+	steps := []suggest.Step{suggest.Sequence("For example", a.commandOn(candidates[:1])).And(rest)}
 	if having := a.survey.having; len(having) > 1 {
-		example += textfmt.Step + "If the directory is shared storage, use all hosts that are known to have it: " + a.commandOn(having) + rest
+		const label = "If the directory is shared storage, use all hosts that are known to have it"
+		steps = append(steps, suggest.Sequence(label, a.commandOn(having)).And(rest))
 	}
-	return refuse("choose a host for the volume: %s. "+textfmt.Step+"For example: %s", strings.Join(candidates, ", "), example)
+	return refusal(suggest.Text("choose a host for the volume: " + strings.Join(candidates, ", ")).With(steps...))
 }
 
 // checkEntry rejects an entry that no job could use, before anything is copied.
@@ -297,21 +300,22 @@ func (a *adder) checkEntry(ctx context.Context) error {
 	}
 	if a.isManaged() && len(a.entry.Hosts) > 1 && a.entry.Mode != model.VolumeReadOnly {
 		if a.listed != nil && a.listed.Mode == model.VolumeReadOnly {
-			return refuse("writable copies on several hosts would diverge. "+textfmt.Step+"Keep only one: %s", a.commandWith(func(o *AddOptions) { o.On = a.entry.Hosts[:1] }))
+			return refusal(suggest.Text("writable copies on several hosts would diverge").
+				With(suggest.Sequence("Keep only one", a.commandWith(func(o *AddOptions) { o.On = a.entry.Hosts[:1] }))))
 		}
 		return refuse("writable copies on several hosts would diverge; choose one host with --on, add --ro, or use shared storage with --dir")
 	}
 	if err := volumeentry.Validate(slices.Concat(a.others, model.Volumes{a.entry.Volume})); err != nil {
 		switch {
 		case a.listed == nil && len(a.On) > 0:
-			return a.lostHostError(ctx, refuse("%v", err), a.On[0], a.commandWith(func(*AddOptions) {}))
+			return a.lostHostError(ctx, refusal(suggest.Of(err)), a.On[0], a.commandWith(func(*AddOptions) {}))
 		case a.listed == nil:
-			return refuse("%v", err)
+			return refusal(suggest.Of(err))
 		// Warn only if the volume has a reachable host. err advises moving volumes, which is
 		// impossible otherwise.
 		case !a.isStranded(*a.listed):
 			// This is not an error, because a project may move its volumes one at a time.
-			a.Warn("jobs cannot start yet: " + err.Error())
+			a.Warn(suggest.Of(err).Within("jobs cannot start yet: ", ""))
 		}
 	}
 	written := a.entry
@@ -330,8 +334,9 @@ func (a *adder) checkNotLeft() error {
 	copies, err := a.store.Copies(a.dir)
 	if moved := copies.Follow(a.entry.Volume); !slices.Equal(moved.Hosts, a.entry.Hosts) {
 		there := a.commandWith(func(o *AddOptions) { o.On, o.Attach = moved.Hosts, "" })
-		return refuse("you have moved %q to %s. "+textfmt.Step+"Use it there: %s"+textfmt.Step+"Move it back: %[3]s && %s",
-			a.dir, strings.Join(moved.Hosts, ", "), there, command("volume", "move", a.entry.Hosts[0], a.shown(a.entry.Path)))
+		return refusal(suggest.Textf("you have moved %q to %s", a.dir, strings.Join(moved.Hosts, ", ")).With(
+			suggest.Sequence("Use it there", there),
+			suggest.Sequence("Move it back", there, command("volume", "move", a.entry.Hosts[0], a.shown(a.entry.Path)))))
 	}
 	return err
 }

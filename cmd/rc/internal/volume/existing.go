@@ -2,13 +2,13 @@ package volume
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path"
 	"slices"
 	"time"
 
 	"rcd/filecopy"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -17,12 +17,12 @@ import (
 
 func (a *adder) explainExisting(ctx context.Context, host string, status filecopy.VolumeStatus) {
 	if a.isLocalDirectory(status) {
-		a.Warn(fmt.Sprintf("the volume is %q itself, not a copy: deleting files there, including with git clean, deletes them for good", a.shown(a.entry.Path)))
+		a.Warn(suggest.Textf("the volume is %q itself, not a copy: deleting files there, including with git clean, deletes them for good", a.shown(a.entry.Path)))
 	} else {
-		a.Note(fmt.Sprintf("the directory already exists on %s, so nothing was copied", host))
+		a.Note(suggest.Textf("the directory already exists on %s, so nothing was copied", host))
 	}
 	if err := a.warnOfOmissions(ctx, host); err != nil && ctx.Err() == nil {
-		a.Warn("cannot check whether the volume lacks any files: " + err.Error())
+		a.Warn(suggest.Of(err).Within("cannot check whether the volume lacks any files: ", ""))
 	}
 }
 
@@ -73,18 +73,21 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 		byJob[j] = append(byJob[j], name)
 	}
 	if local := byJob[nil]; len(local) > 0 && a.isManaged() {
-		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q", textfmt.Count(len(local), "local file"), local[0]))
+		a.Warn(suggest.Textf("jobs will not see %s, missing or older in the volume, such as %q", textfmt.Count(len(local), "local file"), local[0]))
 	} else if len(local) > 0 {
-		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q. "+textfmt.Step+"Upload that one: %s", textfmt.Count(len(local), "local file"), local[0],
-			command("cp", a.shown(path.Join(a.entry.Path, local[0])), host+":"+path.Join(a.dir, local[0]))))
+		a.Warn(suggest.Textf("jobs will not see %s, missing or older in the volume, such as %q",
+			textfmt.Count(len(local), "local file"), local[0]).
+			With(suggest.RC("Upload that one", "cp", a.shown(path.Join(a.entry.Path, local[0])), host+":"+path.Join(a.dir, local[0]))))
 	}
 	for _, s := range slices.Backward(seed.sources()) {
 		names := byJob[s.job]
 		isAhead := slices.ContainsFunc(names, func(name string) bool { return seed.tree[name].Modified >= newest })
 		if !isAhead && len(names) > 0 { // copying them all could replace a later checkpoint
-			a.Warn(fmt.Sprintf("the volume lacks older results of %s, such as %q. "+textfmt.Step+"List them: rc files %[1]s", s.job.id, names[0]))
+			a.Warn(suggest.Textf("the volume lacks older results of %s, such as %q", s.job.id, names[0]).
+				With(suggest.RC("List them", "files", s.job.id)))
 		} else if isAhead {
-			a.Warn(fmt.Sprintf("the volume lacks results of %s, such as %q. "+textfmt.Step+"To overwrite its files with them: %s", s.job.id, names[0], a.copyCommand(s.job.copySource, host)))
+			a.Warn(suggest.Textf("the volume lacks results of %s, such as %q", s.job.id, names[0]).
+				With(suggest.Sequence("To overwrite its files with them", a.copyCommand(s.job.copySource, host))))
 		}
 	}
 	return nil
@@ -113,21 +116,23 @@ func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy
 	// Suggest a sync rather than rc cp, because a sync asks before it overwrites what jobs wrote,
 	// and guards against mixing the files of two checkpoints.
 	if differs && a.isManaged() {
-		text := "your local files differ. " + textfmt.Step + "To update the volume: "
+		text, label := "your local files differ", "To update the volume"
 		if newer > 0 && a.entry.Mode == model.VolumeOutputs {
-			text = fmt.Sprintf("the volume has %s. "+textfmt.Step+"To discard that work and use your older files: ", textfmt.Count(newer, "newer file"))
+			text, label = "the volume has "+textfmt.Count(newer, "newer file"), "To discard that work and use your older files"
 		}
-		a.Note(text + a.volumeCommand("sync", a.entry.Path))
+		a.Note(suggest.Text(text).With(suggest.Sequence(label, a.volumeCommand("sync", a.entry.Path))))
 		return
 	}
 	if differs && !a.canCopyWhole(ctx, seed.local) {
-		a.Note(fmt.Sprintf("your local files differ; copy the ones that you need by name with rc cp, because copying all of %q could upload credentials", seed.local.dir))
+		a.Note(suggest.Textf("your local files differ; copy the ones that you need by name with rc cp, because copying all of %q could upload credentials", seed.local.dir))
 		return
 	}
 	upload := a.copyCommand(a.shown(a.entry.Path), host)
 	if newer > 0 {
-		a.Note(fmt.Sprintf("the volume has %s. "+textfmt.Step+"To discard that work and use your older files: %s", textfmt.Count(newer, "newer file"), upload))
+		a.Note(suggest.Textf("the volume has %s", textfmt.Count(newer, "newer file")).
+			With(suggest.Sequence("To discard that work and use your older files", upload)))
 	} else if differs {
-		a.Note("your local files differ. To overwrite the volume's files with them: " + upload)
+		a.Note(suggest.Text("your local files differ").
+			With(suggest.Sequence("To overwrite the volume's files with them", upload)))
 	}
 }

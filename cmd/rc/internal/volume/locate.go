@@ -11,7 +11,6 @@ import (
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
-	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 
@@ -62,7 +61,7 @@ func (s *Session) locate(ctx context.Context, typed ...string) (all []located, _
 		point := path.Clean(volumeentry.MountPoint(s.File.Root, s.File.Here, name))
 		at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return s.localPath(e.Path) == s.localPath(point) })
 		if at < 0 {
-			return nil, failure.NotFound(fmt.Sprintf("%q is not a volume of this project. "+textfmt.Step+"See: rc volume list", name))
+			return nil, failure.NotFound(fmt.Sprintf("%q is not a volume of this project", name), showVolumes)
 		}
 		entries = append(entries, s.File.Entries[at])
 	}

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -41,13 +42,13 @@ func (s *Session) Move(ctx context.Context, to string, typed []string) ([]failur
 		return nil, err
 	}
 	if len(volumes) == 0 {
-		return nil, failure.NotFound("this project has no volumes. " + textfmt.Step + "See: rc volume add --help")
+		return nil, failure.NotFound("this project has no volumes", suggest.RC("See", "volume", "add", "--help"))
 	}
 	if err := s.loadHosts(ctx); err != nil {
 		return nil, err
 	}
 	if !slices.Contains(s.hostsOf(model.Volume{}), to) {
-		return nil, failure.NotFound(fmt.Sprintf("host %q %v", to, errUnknownHost))
+		return nil, hostNotFound(to)
 	}
 	summary, err := s.mover().move(ctx, volumes, to)
 	if errors.Is(err, errUnreachable) {
@@ -65,7 +66,8 @@ func (s *Session) Move(ctx context.Context, to string, typed []string) ([]failur
 		s.warnOfVolumesLeftBehind(ctx, to)
 	}
 	if s.isHostDrained(to) {
-		s.Warn(fmt.Sprintf("%s is drained, so jobs with these volumes wait until an operator undrains it. "+textfmt.Step+"See: rc hosts", to))
+		s.Warn(suggest.Textf("%s is drained, so jobs with these volumes wait until an operator undrains it", to).
+			With(showHosts))
 	}
 	return summary, nil
 }
@@ -160,11 +162,11 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 		}
 	}
 	source := p.current[0]
-	m.Note(fmt.Sprintf("copying %s from %s to %s, through this machine", m.shown(p.Path), source.host, to))
+	m.Note(suggest.Textf("copying %s from %s to %s, through this machine", m.shown(p.Path), source.host, to))
 	result, err := m.relay(ctx, p.Dir, source.host, source.part(), to, filecopy.PartStage)
 	p.sent = result.Sent
 	if err == nil {
-		m.Note(fmt.Sprintf("copied %s (%s; transferred %s)", textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
+		m.Note(suggest.Textf("copied %s (%s; transferred %s)", textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
 	}
 	return err
 }
@@ -206,7 +208,7 @@ func (m *mover) switchOver(ctx context.Context, p *movePlan) error {
 		return err
 	}
 	if len(p.shared) > 0 {
-		m.Note(fmt.Sprintf("%s and %s share the directory of %s, so only its location has changed", p.shared[0].host, to[0], m.shown(p.Path)))
+		m.Note(suggest.Textf("%s and %s share the directory of %s, so only its location has changed", p.shared[0].host, to[0], m.shown(p.Path)))
 	}
 	m.suggestDeleting(p, old)
 	return nil
@@ -217,7 +219,8 @@ func (m *mover) suggestDeleting(p *movePlan, retired []site) {
 	for _, s := range slices.Concat(retired, p.sites, []site{p.target}) {
 		if s.Trace.Retired != "" && !s.Trace.Pending && !slices.Contains(p.retired, s.location(p.Dir)) {
 			p.retired = append(p.retired, s.location(p.Dir))
-			m.Note(fmt.Sprintf("%s keeps an old copy of %s, which jobs cannot use. "+textfmt.Step+"Delete it: %s", s.host, m.shown(p.Path), s.deleteCommand(p.Dir)))
+			m.Note(suggest.Textf("%s keeps an old copy of %s, which jobs cannot use", s.host, m.shown(p.Path)).
+				With(suggest.Sequence("Delete it", s.deleteCommand(p.Dir))))
 		}
 	}
 }
@@ -253,8 +256,9 @@ func (m *mover) handOver(ctx context.Context, p *movePlan) error {
 	arrived := site{host: to, VolumeStatus: filecopy.VolumeStatus{Exists: true}}
 	differs, err := m.compare(ctx, p.Dir, append([]site{arrived}, p.current...), true)
 	if differs != nil {
-		return refuse("the copy on %s differs from the one on %s in %q, so the volume was not moved; check that no program is writing to it, and that both file systems store times and permissions. "+textfmt.Step+"Start again: %s && %s",
-			to, differs.b.host, differs.name, arrived.deleteCommand(p.Dir), m.moveCommand(to, p.Path))
+		return refusal(suggest.Textf("the copy on %s differs from the one on %s in %q, so the volume was not moved; check that no program is writing to it, and that both file systems store times and permissions",
+			to, differs.b.host, differs.name).
+			With(suggest.Sequence("Start again", arrived.deleteCommand(p.Dir), m.moveCommand(to, p.Path))))
 	}
 	return err
 }
@@ -280,8 +284,10 @@ func (m *mover) rollBack(ctx context.Context, p *movePlan, hosts []string) {
 // then cannot use the volume until the user finishes or cancels the move.
 func (m *mover) explainSuspension(p *movePlan, err error) error {
 	if suspended := only(p.current, site.isSuspended); len(suspended) > 0 {
-		m.Warn(fmt.Sprintf("jobs cannot use volume %q until its move is finished or canceled; no files were lost. "+textfmt.Step+"Finish it: %s"+textfmt.Step+"Cancel it: %s",
-			m.shown(p.Path), m.moveCommand(p.target.host, p.Path), m.moveCommand(suspended[0].host, p.Path)))
+		m.Warn(suggest.Textf("jobs cannot use volume %q until its move is finished or canceled; no files were lost",
+			m.shown(p.Path)).With(
+			suggest.Sequence("Finish it", m.moveCommand(p.target.host, p.Path)),
+			suggest.Sequence("Cancel it", m.moveCommand(suspended[0].host, p.Path))))
 	}
 	return err
 }
@@ -329,7 +335,8 @@ func (s *Session) warnOfVolumesLeftBehind(ctx context.Context, to string) {
 	all, _ := s.locate(ctx)
 	for _, v := range all {
 		if applies := v.entry.Profile == "" || v.entry.Profile == s.Profile; applies && !v.IsOn(to) {
-			s.Warn(fmt.Sprintf("jobs cannot start until volume %q is on %s too. "+textfmt.Step+"Move it: %s", s.shown(v.Path), to, s.moveCommand(to, v.Path)))
+			s.Warn(suggest.Textf("jobs cannot start until volume %q is on %s too", s.shown(v.Path), to).
+				With(suggest.Sequence("Move it", s.moveCommand(to, v.Path))))
 		}
 	}
 }
@@ -345,7 +352,8 @@ func (s *Session) suggestSharingMove(ctx context.Context, dirs ...string) {
 		}
 		line := v.current()
 		line.Path = volumeentry.PortablePath(line.Path)
-		s.Warn(fmt.Sprintf("%s still lists %s for volume %q, so other machines and CI will not find it until you commit the entry %q. "+textfmt.Step+"Write it: %s",
-			s.File.Name, strings.Join(entry.Hosts, ", "), s.shown(v.Path), line.String(), s.Cluster.SlotCommand(s.File.SourceOf(entry).Slot, "add", "--shared")))
+		s.Warn(suggest.Textf("%s still lists %s for volume %q, so other machines and CI will not find it until you commit the entry %q",
+			s.File.Name, strings.Join(entry.Hosts, ", "), s.shown(v.Path), line.String()).
+			With(s.Cluster.SlotStep("Write it", s.File.SourceOf(entry).Slot, "add", "--shared")))
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/job"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -62,13 +62,13 @@ type recovery struct {
 	// These are the suggested commands, in the order in which they must run. Lost volumes are
 	// forgotten and the rest are relocated first, because rc refuses to create a volume that shares
 	// no host with the checkout's other volumes.
-	forget, relocate, create []string
+	forget, relocate, create [][]string
 }
 
 // lostHostError returns an error that suggests the commands to set up the checkout's volumes on the
 // host named by to, followed by any commands in the then argument. It returns err unchanged unless
 // a lost host prevents the checkout's jobs from running on the new host.
-func (s *Session) lostHostError(ctx context.Context, err error, to string, then ...string) error {
+func (s *Session) lostHostError(ctx context.Context, err error, to string, then ...[]string) error {
 	volumes, _ := s.locate(ctx) // the caller has its own error to report
 	var r recovery
 	for _, v := range volumes {
@@ -87,14 +87,15 @@ func (s *Session) lostHostError(ctx context.Context, err error, to string, then 
 	if len(r.absent) > 0 {
 		text += fmt.Sprintf("; first restore %s on this machine", strings.Join(r.absent, " and "))
 	}
-	return refuse("%s. "+textfmt.Step+"Continue on %s: %s", text, to, strings.Join(slices.Concat(r.forget, r.relocate, r.create, then), " && "))
+	commands := slices.Concat(r.forget, r.relocate, r.create, then)
+	return refusal(suggest.Text(text).With(suggest.Sequence("Continue on "+to, commands...)))
 }
 
 // planRecovery adds to r the commands that make v available on the host named by to.
 func (s *Session) planRecovery(ctx context.Context, r *recovery, v located, to string) {
-	slot := s.File.SourceOf(v.entry).Slot
+	profile := s.File.SourceOf(v.entry).Slot.Profile
 	hosts := append(s.survivors(v.Hosts), to)
-	add := func(flags ...string) string { return s.Cluster.SlotCommand(slot, "add", flags...) }
+	add := func(flags ...string) []string { return s.commandInProfile(profile, "add", v.Path, flags...) }
 	on := strings.Join(hosts, ",")
 	r.lost = append(r.lost, slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return !s.isHostLost(host) })...)
 	switch {
@@ -112,13 +113,13 @@ func (s *Session) planRecovery(ctx context.Context, r *recovery, v located, to s
 	}
 	r.create = append(r.create, add("--on", on, "--no-results"))
 	if v.declared {
-		r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove"))
+		r.forget = append(r.forget, s.commandInProfile(profile, "remove", v.Path))
 		return
 	}
 	// The entry names its directory in .rc.yaml. Remove that location, create the volume without
 	// one, and only then write the new location to the file with --shared. The volume thus gets a
 	// new directory name, to which the records of the lost volume do not apply.
-	r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove", "--yes"))
+	r.forget = append(r.forget, s.commandInProfile(profile, "remove", v.Path, "--yes"))
 	r.create = append(r.create, add("--shared"))
 }
 
@@ -139,11 +140,11 @@ func (a *adder) checkOnApplies(ctx context.Context) error {
 		return nil
 	}
 	to := a.On[at]
-	step := "Name it: " + a.commandWith(func(*AddOptions) {})
+	step := suggest.Sequence("Name it", a.commandWith(func(*AddOptions) {}))
 	if len(a.On) == 1 {
-		step = "Move the volumes: " + command("volume", "move", to)
+		step = suggest.RC("Move the volumes", "volume", "move", to)
 	}
-	err := refuse("volume %q is already on %s, and without a path, --on only applies to new volumes. "+textfmt.Step+"%s",
-		a.shown(a.entry.Path), strings.Join(a.listed.Hosts, ", "), step)
+	err := refusal(suggest.Textf("volume %q is already on %s, and without a path, --on only applies to new volumes",
+		a.shown(a.entry.Path), strings.Join(a.listed.Hosts, ", ")).With(step))
 	return a.lostHostError(ctx, err, to)
 }

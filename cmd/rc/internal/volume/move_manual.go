@@ -9,7 +9,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // A user can also move a volume manually, with rc cp, rc volume add --on and rc volume clear --on.
@@ -55,8 +55,10 @@ func (c hostCopy) checkReplacedBy(current hostCopy, dir string) error {
 		return refuse("%s and %s appear to share %q, so it is not an old copy; if their disks are separate, use rm in a job or on the host", c.host, current.host, c.Path)
 	}
 	if name := c.aheadOf(current); name != "" {
-		return refuse("the copy on %s has newer or additional files, such as %q; to discard them, use rm in a job or on the host. "+textfmt.Step+"Copy that one, replacing any version on %s: %s",
-			c.host, name, current.host, command("cp", c.host+":"+path.Join(dir, name), current.host+":"+path.Join(dir, name)))
+		return refusal(suggest.Textf("the copy on %s has newer or additional files, such as %q; to discard them, use rm in a job or on the host",
+			c.host, name).
+			With(suggest.RC("Copy that one, replacing any version on "+current.host,
+				"cp", c.host+":"+path.Join(dir, name), current.host+":"+path.Join(dir, name))))
 	}
 	return nil
 }
@@ -75,7 +77,7 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	oldHost := a.hostsOf(*a.listed)[0]
 	old, err := a.readCopy(ctx, oldHost, dir)
 	if err != nil { // a lost host must not prevent the move
-		a.Warn("cannot check whether the previous copy has newer files: " + err.Error())
+		a.Warn(suggest.Of(err).Within("cannot check whether the previous copy has newer files: ", ""))
 		return cmp.Or(context.Cause(ctx), fetch.KeepLocalCopies(dir, "."))
 	}
 	if !old.Added {
@@ -88,17 +90,21 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	if name := old.aheadOf(next); name != "" {
 		text := fmt.Sprintf("the previous copy has newer or additional files, such as %q", name)
 		if !a.isManaged() {
-			a.Warn(text + ". " + textfmt.Step + "Copy them, overwriting the files with the same names on " + host + ": " + a.copyCommand(oldHost+":"+dir, host))
+			label := "Copy them, overwriting the files with the same names on " + host
+			a.Warn(suggest.Text(text).With(suggest.Sequence(label, a.copyCommand(oldHost+":"+dir, host))))
 			return nil
 		}
 		again, replace := a.commandWith(func(*AddOptions) {}), a.moveCommand(host, a.entry.Path)
 		if a.entry.IsOn(oldHost) {
 			replace = again
 		}
-		return refuse("%s. "+textfmt.Step+"Replace the copy on %s: %s && %s"+textfmt.Step+"Discard the previous one: %s && %s", text, host,
-			command("volume", "remove", host+":"+a.dir, "--delete"), replace, command("volume", "remove", oldHost+":"+dir, "--delete"), again)
+		return refusal(suggest.Text(text).With(
+			suggest.Sequence("Replace the copy on "+host,
+				command("volume", "remove", host+":"+a.dir, "--delete"), replace),
+			suggest.Sequence("Discard the previous one",
+				command("volume", "remove", oldHost+":"+dir, "--delete"), again)))
 	} else if names := append(notIn(next.tree, old.tree), notIn(old.tree, next.tree)...); len(names) > 0 {
-		a.Warn(fmt.Sprintf("the copy on %s differs from the previous one, for example in %q; check that it has the files you want", host, names[0]))
+		a.Warn(suggest.Textf("the copy on %s differs from the previous one, for example in %q; check that it has the files you want", host, names[0]))
 	}
 	return nil
 }
@@ -111,9 +117,11 @@ func (s *Session) explainRetired(ctx context.Context, host, dir string) error {
 	case old.err != nil:
 		return old.err
 	case old.isSuspended():
-		return refuse("the move from %s has not finished, so its copy is still needed. "+textfmt.Step+"Finish it: %s", host, command("volume", "move", old.Trace.MovedTo.Names()[0]))
+		return refusal(suggest.Textf("the move from %s has not finished, so its copy is still needed", host).
+			With(suggest.RC("Finish it", "volume", "move", old.Trace.MovedTo.Names()[0])))
 	case old.Trace.Retired == "":
-		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. "+textfmt.Step+"See: rc volume list", host))
+		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume", host), showVolumes)
 	}
-	return refuse("rc volume move has retired the copy on %s. "+textfmt.Step+"Delete it: %s", host, old.deleteCommand(dir))
+	return refusal(suggest.Textf("rc volume move has retired the copy on %s", host).
+		With(suggest.Sequence("Delete it", old.deleteCommand(dir))))
 }

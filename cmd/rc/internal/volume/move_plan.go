@@ -10,7 +10,7 @@ import (
 
 	"rcd/filecopy"
 	"rcd/internal/files/volumedir"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -68,8 +68,12 @@ func (p *movePlan) everywhere() model.Volume {
 }
 
 // moveCommand returns the command that moves one volume.
-func (s *Session) moveCommand(host, name string) string {
-	return command("volume", "move", host) + strings.TrimPrefix(s.volumeCommand("move", name), command("volume", "move"))
+func (s *Session) moveCommand(host, name string) []string {
+	args := command("volume", "move", host, s.shown(name))
+	if s.Profile != "" {
+		args = append(args, "--profile", s.Profile)
+	}
+	return args
 }
 
 func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, error) {
@@ -103,7 +107,7 @@ func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, erro
 		copies = m.search(ctx, v, hostNames(p.sites))
 		p.sites = append(p.sites, copies...)
 		if len(copies) > 0 {
-			m.Warn(fmt.Sprintf("volume %q is not on %s, so rc uses your copy on %s", m.shown(v.Path), strings.Join(v.Hosts, ", "), copies[0].host))
+			m.Warn(suggest.Textf("volume %q is not on %s, so rc uses your copy on %s", m.shown(v.Path), strings.Join(v.Hosts, ", "), copies[0].host))
 		}
 	}
 	if err := m.checkNoNamesake(ctx, p.everywhere(), to); err != nil {
@@ -151,10 +155,12 @@ func (m *mover) checkNoNamesake(ctx context.Context, v model.Volume, to string) 
 		}
 		text := fmt.Sprintf("another checkout or branch uses %q on %s as a separate volume, and its jobs would follow this move", v.Dir, host)
 		if !volumedir.IsManaged(v.Dir) {
-			return refuse("%s. "+textfmt.Step+"Change only this checkout: %s", text, m.volumeCommand("add", v.Path, "--on", to, "--dir", v.Dir))
+			return refusal(suggest.Text(text).
+				With(suggest.Sequence("Change only this checkout", m.volumeCommand("add", v.Path, "--on", to, "--dir", v.Dir))))
 		}
-		return refuse("%s; create a new volume, and copy the files that you need into it with rc cp. "+textfmt.Step+"Create it: %s && %s",
-			text, m.volumeCommand("remove", v.Path), m.volumeCommand("add", v.Path, "--on", to))
+		return refusal(suggest.Textf("%s; create a new volume, and copy the files that you need into it with rc cp", text).
+			With(suggest.Sequence("Create it",
+				m.volumeCommand("remove", v.Path), m.volumeCommand("add", v.Path, "--on", to))))
 	}
 	return nil
 }
@@ -166,9 +172,10 @@ func (m *mover) checkAnswers(sites []site) error {
 	for _, s := range sites {
 		switch {
 		case errors.Is(s.err, errUnknownHost):
-			m.Warn(fmt.Sprintf("%s is not in the cluster, so rc cannot check its copy of the volume", s.host))
+			m.Warn(suggest.Textf("%s is not in the cluster, so rc cannot check its copy of the volume", s.host))
 		case s.awaited && errors.Is(s.err, errUnreachable):
-			m.Warn(fmt.Sprintf("%s is unreachable, and may keep a copy from the unfinished move. "+textfmt.Step+"See later: rc volume list --all", s.host))
+			m.Warn(suggest.Textf("%s is unreachable, and may keep a copy from the unfinished move", s.host).
+				With(suggest.RC("See later", "volume", "list", "--all")))
 		case s.err != nil:
 			return s.err
 		}
@@ -203,10 +210,12 @@ func (m *mover) planWithoutCopy(p *movePlan) error {
 	case p.target.Trace.Retired != "":
 		p.arrival = isRestored
 	default:
-		return refuse("volume %q does not exist on %s, so there is nothing to move. "+textfmt.Step+"Find it: rc volume list --all"+textfmt.Step+"Create it: %s",
-			m.shown(p.Path), strings.Join(hostNames(only(p.sites, func(s site) bool { return !s.hasMarker() })), ", "), m.volumeCommand("add", p.Path, "--on", p.target.host))
+		return refusal(suggest.Textf("volume %q does not exist on %s, so there is nothing to move",
+			m.shown(p.Path), strings.Join(hostNames(only(p.sites, func(s site) bool { return !s.hasMarker() })), ", ")).With(
+			suggest.RC("Find it", "volume", "list", "--all"),
+			suggest.Sequence("Create it", m.volumeCommand("add", p.Path, "--on", p.target.host))))
 	}
-	m.Warn(fmt.Sprintf("the current copy of volume %q is gone. The old one in %s lacks everything that was written after the volume left that host", m.shown(p.Path), p.target.location(p.Dir)))
+	m.Warn(suggest.Textf("the current copy of volume %q is gone. The old one in %s lacks everything that was written after the volume left that host", m.shown(p.Path), p.target.location(p.Dir)))
 	return nil
 }
 
@@ -219,8 +228,10 @@ func (m *mover) planChosen(ctx context.Context, p *movePlan, copies []site) erro
 		return nil
 	}
 	if !p.target.Exists {
-		return refuse("rc did not create %q on %s, so it does not copy that directory, and %s does not have it; mount it there, and run the command again. "+textfmt.Step+"Or copy it yourself: %s && %s",
-			source.Path, source.host, to, command("cp", source.host+":"+p.Dir+"/", to+":"+p.Dir), m.moveCommand(to, p.Path))
+		return refusal(suggest.Textf("rc did not create %q on %s, so it does not copy that directory, and %s does not have it; mount it there, and run the command again",
+			source.Path, source.host, to).
+			With(suggest.Sequence("Or copy it yourself",
+				command("cp", source.host+":"+p.Dir+"/", to+":"+p.Dir), m.moveCommand(to, p.Path))))
 	}
 	if !p.target.Writable && p.Mode != model.VolumeReadOnly {
 		return accessError(to, p.target.VolumeStatus, "write to")
@@ -234,7 +245,7 @@ func (m *mover) planChosen(ctx context.Context, p *movePlan, copies []site) erro
 		return refuse("%q differs between %s and %s, for example in %q, and rc does not change directories that it did not create; make them identical, and run the command again", p.Dir, differs.a.host, to, differs.name)
 	}
 	if others[0].Inode != p.target.Inode && p.Mode != model.VolumeReadOnly {
-		m.Warn(fmt.Sprintf("rc does not retire %q on %s, because it did not create it, so jobs from other machines can still use that copy", others[0].Path, others[0].host))
+		m.Warn(suggest.Textf("rc does not retire %q on %s, because it did not create it, so jobs from other machines can still use that copy", others[0].Path, others[0].host))
 	}
 	if source.Added && !p.target.Added {
 		p.arrival = isAdopted
@@ -253,7 +264,8 @@ func (m *mover) planManaged(ctx context.Context, p *movePlan, copies []site) (er
 	}
 	isCurrent := func(s site) bool { return !s.Trace.Syncing && !slices.Contains(p.copies.Outdated, s.host) }
 	if !slices.ContainsFunc(copies, isCurrent) {
-		return refuse("the last sync of volume %q did not finish, so no copy is current. "+textfmt.Step+"Complete it: %s", m.shown(p.Path), m.volumeCommand("sync", p.Path))
+		return refusal(suggest.Textf("the last sync of volume %q did not finish, so no copy is current", m.shown(p.Path)).
+			With(suggest.Sequence("Complete it", m.volumeCommand("sync", p.Path))))
 	}
 	for _, s := range others {
 		switch {
@@ -291,12 +303,16 @@ func (m *mover) planManaged(ctx context.Context, p *movePlan, copies []site) (er
 func (m *mover) mismatchError(p *movePlan, d *mismatch) error {
 	again := m.moveCommand(p.target.host, p.Path)
 	if p.arrival == isAdopted && d.b.host == p.target.host {
-		return refuse("%s already has a directory %q, which differs from the volume, for example in %q. "+textfmt.Step+"Use it instead: %s"+textfmt.Step+"Replace it: %s && %s",
-			d.b.host, p.Dir, d.name, m.volumeCommand("add", p.Path, "--on", d.b.host), d.b.deleteCommand(p.Dir), again)
+		return refusal(suggest.Textf("%s already has a directory %q, which differs from the volume, for example in %q",
+			d.b.host, p.Dir, d.name).With(
+			suggest.Sequence("Use it instead", m.volumeCommand("add", p.Path, "--on", d.b.host)),
+			suggest.Sequence("Replace it", d.b.deleteCommand(p.Dir), again)))
 	}
-	choices := fmt.Sprintf(textfmt.Step+"Keep the first: %s && %s"+textfmt.Step+"Keep the second: %s && %[2]s", d.b.deleteCommand(p.Dir), again, d.a.deleteCommand(p.Dir))
+	message := suggest.Textf("the copies in %s and %s differ, for example in %q", d.a.location(p.Dir), d.b.location(p.Dir), d.name)
 	if p.Mode == model.VolumeReadOnly && d.a.Exists && d.b.Exists {
-		choices = textfmt.Step + "Update both: " + m.volumeCommand("sync", p.Path) + choices
+		message = message.With(suggest.Sequence("Update both", m.volumeCommand("sync", p.Path)))
 	}
-	return refuse("the copies in %s and %s differ, for example in %q. %s", d.a.location(p.Dir), d.b.location(p.Dir), d.name, choices)
+	return refusal(message.With(
+		suggest.Sequence("Keep the first", d.b.deleteCommand(p.Dir), again),
+		suggest.Sequence("Keep the second", d.a.deleteCommand(p.Dir), again)))
 }

@@ -21,6 +21,7 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
 	"rcd/internal/files/volumedir"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -160,7 +161,7 @@ func (h *mockHosts) laptop(hosts ...string) *laptop {
 	store, err := volumestate.Open("cluster", "ann")
 	h.check(err)
 	l := &laptop{h: h, listed: model.Volume{Path: "out", Hosts: hosts, Dir: movedDir}}
-	say := func(line string) { l.messages = append(l.messages, line) }
+	say := func(m suggest.Message) { l.messages = append(l.messages, m.Line()) }
 	s := &Session{File: &project.VolumeFile{Root: "/p", Here: "/p"}, Note: say, Warn: say, Confirm: func(string) error { return nil }, store: store}
 	for _, host := range []string{"box", "far", "third"} {
 		s.hosts = append(s.hosts, wire.Host{Name: host, Devices: []string{host + ":gpu0"}})

@@ -2,8 +2,8 @@ package volume
 
 import (
 	"context"
-	"fmt"
 
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -19,13 +19,13 @@ func (s *Session) checkNoUsers(ctx context.Context, v model.Volume, mentioned ma
 	}
 	active := all.where(func(u wire.VolumeUse) bool { return !startsOnlyOnRequest(u) }).withServices()
 	if len(active) > 0 {
-		return refuse("volume %q cannot move while it is in use by %s; after the move, you can submit jobs again, and start services with rc service set. %s",
-			s.shown(v.Path), s.nameUses(active), s.stepsToEnd(active))
+		return refusal(suggest.Textf("volume %q cannot move while it is in use by %s; after the move, you can submit jobs again, and start services with rc service set",
+			s.shown(v.Path), s.nameUses(active)).With(s.stepsToEnd(active)...))
 	}
 	for _, u := range all {
 		if !mentioned[u.Service] {
 			mentioned[u.Service] = true
-			s.Warn(fmt.Sprintf("%s refers to the old location; to use it after the move, repeat its rc service set command", s.nameUses(uses{u})))
+			s.Warn(suggest.Textf("%s refers to the old location; to use it after the move, repeat its rc service set command", s.nameUses(uses{u})))
 		}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -115,6 +115,7 @@ func (s *Session) checkRegistered(entry model.Volume, host string, status fileco
 	if !status.Exists || status.Added || !job.IsOwnDir(entry.Dir) {
 		return nil
 	}
-	return refuse("%s has no record of volume %q, for example because its directory was restored or moved to another disk. "+textfmt.Step+"Register it again, keeping its files: %s",
-		host, s.shown(entry.Path), s.volumeCommand("add", entry.Path))
+	return refusal(suggest.Textf("%s has no record of volume %q, for example because its directory was restored or moved to another disk",
+		host, s.shown(entry.Path)).
+		With(suggest.Sequence("Register it again, keeping its files", s.volumeCommand("add", entry.Path))))
 }

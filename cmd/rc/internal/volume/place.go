@@ -12,7 +12,7 @@ import (
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -137,7 +137,7 @@ func (a *adder) recordHosts(ctx context.Context) error {
 // attachAdvice returns the commands that would attach an existing volume instead of creating a new
 // one. It gives the advice only once per volume, and returns nil afterward. Without this advice, a
 // script that adds volumes in each new clone would silently upload the same data again.
-func (a *adder) attachAdvice(ctx context.Context, host string) []string {
+func (a *adder) attachAdvice(ctx context.Context, host string) []suggest.Step {
 	if a.listed != nil || !a.declared || a.mentioned {
 		return nil
 	}
@@ -158,17 +158,18 @@ func (a *adder) attachAdvice(ctx context.Context, host string) []string {
 // explainLocation reports the consequences of a new location or mode.
 func (a *adder) explainLocation(ctx context.Context) {
 	if old := a.inFile; old != nil && old.Mode != a.entry.Mode {
-		a.Note(fmt.Sprintf("changed the mode from %s to %s; jobs that were already submitted keep the old one", volumeentry.ModeName(old.Mode), volumeentry.ModeName(a.entry.Mode)))
+		a.Note(suggest.Textf("changed the mode from %s to %s; jobs that were already submitted keep the old one", volumeentry.ModeName(old.Mode), volumeentry.ModeName(a.entry.Mode)))
 	}
 	if a.Convert && a.inFile != nil && !volumeentry.IsDeclaration(*a.inFile) {
-		a.Note("the volume now belongs to this checkout. Other checkouts that get this change need rc 0.9 or later, and rc volume add")
+		a.Note(suggest.Text("the volume now belongs to this checkout. Other checkouts that get this change need rc 0.9 or later, and rc volume add"))
 	}
 	if a.declared && a.Dir != "" && a.inFile == nil {
-		a.Note("only this checkout uses that directory. " + textfmt.Step + "To name it in the file for everyone: " + a.volumeCommand("add", a.entry.Path, "--shared"))
+		a.Note(suggest.Text("only this checkout uses that directory").
+			With(suggest.Sequence("To name it in the file for everyone", a.volumeCommand("add", a.entry.Path, "--shared"))))
 	}
 	if a.Attach != "" || a.Convert {
 		if others, _ := a.sharing(ctx, a.entry.Volume); others != "" && a.entry.Mode != model.VolumeReadOnly {
-			a.Warn(fmt.Sprintf("%q is a volume that this checkout %s; their jobs can overwrite each other's files", a.shown(a.entry.Path), others))
+			a.Warn(suggest.Textf("%q is a volume that this checkout %s; their jobs can overwrite each other's files", a.shown(a.entry.Path), others))
 		}
 	}
 	if !a.relocates() {
@@ -177,12 +178,13 @@ func (a *adder) explainLocation(ctx context.Context) {
 	old := a.store.Expand(*a.listed)
 	left := slices.DeleteFunc(slices.Clone(old.Hosts), a.entry.IsOn)
 	if len(left) > 0 || old.Dir != a.dir {
-		a.Note("any files at the previous location were kept: " + old.Location())
+		a.Note(suggest.Text("any files at the previous location were kept: " + old.Location()))
 	}
 	for _, host := range left {
 		if a.isManaged() && old.Dir == a.dir {
-			a.Warn(fmt.Sprintf("unlike rc volume move, this command does not retire the copy on %s, so jobs from your other machines or from rc 0.8 can still use it. "+textfmt.Step+"Delete the old copy: %s",
-				host, a.volumeCommand("clear", a.entry.Path, "--on", host)))
+			a.Warn(suggest.Textf("unlike rc volume move, this command does not retire the copy on %s, so jobs from your other machines or from rc 0.8 can still use it",
+				host).
+				With(suggest.Sequence("Delete the old copy", a.volumeCommand("clear", a.entry.Path, "--on", host))))
 		}
 	}
 }
@@ -215,11 +217,13 @@ func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
 	if _, err := s.File.Set(ctx, declaration); err != nil {
 		return "", err
 	}
-	s.Note(fmt.Sprintf("%s still declares %q, so jobs need a volume there unless you delete that entry. "+textfmt.Step+"Create a new one: %s"+textfmt.Step+"Use this one again: %s",
-		s.File.Name, s.shown(v.Path), s.Cluster.SlotCommand(slot, "add"), s.Cluster.SlotCommand(slot, "add", "--attach", v.Location())))
+	s.Note(suggest.Textf("%s still declares %q, so jobs need a volume there unless you delete that entry",
+		s.File.Name, s.shown(v.Path)).With(
+		s.Cluster.SlotStep("Create a new one", slot, "add"),
+		s.Cluster.SlotStep("Use this one again", slot, "add", "--attach", v.Location())))
 	if job.IsOwnDir(v.entry.Dir) {
 		for _, host := range v.Hosts {
-			s.Note(fmt.Sprintf("to delete its files on %s: %s", host, command("volume", "remove", host+":"+v.Dir, "--delete")))
+			s.Note(suggest.Steps(suggest.RC("To delete its files on "+host, "volume", "remove", host+":"+v.Dir, "--delete")))
 		}
 	}
 	return fmt.Sprintf("this checkout no longer uses %s; no files were deleted", v.Location()), nil

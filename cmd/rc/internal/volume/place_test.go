@@ -9,6 +9,7 @@ import (
 
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -25,7 +26,7 @@ func TestForgettingAVolumeNeedsNoHost(t *testing.T) {
 		}
 		var notes string
 		declined := errors.New("declined")
-		s := &Session{Note: func(line string) { notes += line }, Confirm: func(string) error { return declined }}
+		s := &Session{Note: func(m suggest.Message) { notes += m.Line() }, Confirm: func(string) error { return declined }}
 		var errFile, errStore error
 		s.File, errFile = project.OpenVolumeFile(root, "")
 		s.store, errStore = volumestate.Open("cluster", "ann")

@@ -13,7 +13,7 @@ import (
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/internal/files/volumedir"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -21,8 +21,6 @@ import (
 // This file deletes whole volumes. The cluster's leader and the host repeat most of the checks made
 // here. Only the client asks for confirmation, checks that the checkout owns the volume, and looks
 // for other copies.
-
-const seeAll = textfmt.Step + "See: rc volume list --all"
 
 // ParseLocation splits HOST[,HOST...]:DIR. It returns false for a local path.
 func ParseLocation(typed string) (model.Volume, bool) {
@@ -42,7 +40,8 @@ func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account st
 	}
 	named, ok := volumedir.ParseStored(v.Dir)
 	if !ok {
-		return "", refuse("rc deletes only the directories that it has created, which have the form %s/USER/PROJECT/NAME; for %q, %s. %s", volumedir.Parent, v.Dir, useRm, seeAll)
+		return "", refusal(suggest.Textf("rc deletes only the directories that it has created, which have the form %s/USER/PROJECT/NAME; for %q, %s",
+			volumedir.Parent, v.Dir, useRm).With(showAllVolumes))
 	}
 	if err := s.loadHosts(ctx); err != nil {
 		return "", err
@@ -54,14 +53,14 @@ func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account st
 	var doomed []StoredRow
 	for _, host := range v.Hosts {
 		if !slices.ContainsFunc(s.hosts, func(h wire.Host) bool { return h.Name == host }) {
-			return "", failure.NotFound(fmt.Sprintf("host %q %v", host, errUnknownHost))
+			return "", hostNotFound(host)
 		}
 		rows, err := pick(all, host, account, func(r StoredRow) bool { return r.isNamedBy(named) })
 		if err != nil {
 			return "", err
 		}
 		if len(rows) == 0 {
-			return "", failure.NotFound(fmt.Sprintf("%s has no volume %q that you can delete. %s", host, v.Dir, seeAll))
+			return "", failure.NotFound(fmt.Sprintf("%s has no volume %q that you can delete", host, v.Dir), showAllVolumes)
 		}
 		doomed = append(doomed, rows...)
 	}
@@ -113,8 +112,9 @@ func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error
 		}
 	}
 	hosts := strings.Join(append([]string{r.Host}, r.SharedWith...), ",")
-	return refuse("%s may be the only current copy of the volume, because its move has not finished; repeat rc volume move in the volume's checkout. "+textfmt.Step+"To delete the volume itself: %s",
-		r.Location(), command("volume", "remove", hosts+":"+r.VolumeDir, "--delete"))
+	return refusal(suggest.Textf("%s may be the only current copy of the volume, because its move has not finished; repeat rc volume move in the volume's checkout",
+		r.Location()).
+		With(suggest.RC("To delete the volume itself", "volume", "remove", hosts+":"+r.VolumeDir, "--delete")))
 }
 
 // isCurrent reports whether r is a live volume or the source of an unfinished move, as opposed to
@@ -133,8 +133,9 @@ func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string
 		if account != "" {
 			words = append(words, "--account", account)
 		}
-		return refuse("%s is the same directory as on %s, not a separate copy; nothing was deleted. "+textfmt.Step+"To delete the volume on all these hosts: %s",
-			r.Location(), hostsText(others), command(words...))
+		return refusal(suggest.Textf("%s is the same directory as on %s, not a separate copy; nothing was deleted",
+			r.Location(), hostsText(others)).
+			With(suggest.Sequence("To delete the volume on all these hosts", command(words...))))
 	}
 	copies, err := s.store.Copies(r.VolumeDir)
 	if err != nil || r.State != wire.VolumeLive {
@@ -142,8 +143,8 @@ func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string
 	}
 	for _, other := range all {
 		if other.mayHide(r.Dir, copies.Hosts, all) {
-			return refuse("%s may be the same directory as on %s, whose volumes rc cannot list; nothing was deleted. Try again when that host is back, or %s. %s",
-				r.Location(), other.Host, useRm, seeAll)
+			return refusal(suggest.Textf("%s may be the same directory as on %s, whose volumes rc cannot list; nothing was deleted. Try again when that host is back, or %s",
+				r.Location(), other.Host, useRm).With(showAllVolumes))
 		}
 	}
 	return nil
@@ -187,9 +188,9 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 		return "", err
 	}
 	v := found[0]
-	forget := textfmt.Step + "To forget the volume without deleting it: " + s.volumeCommand("remove", v.Path)
+	forget := suggest.Sequence("To forget the volume without deleting it", s.volumeCommand("remove", v.Path))
 	if !volumedir.IsManaged(v.Dir) {
-		return "", refuse("rc did not create %q, so it does not delete it; %s. %s", v.Dir, useRm, forget)
+		return "", refusal(suggest.Textf("rc did not create %q, so it does not delete it; %s", v.Dir, useRm).With(forget))
 	}
 	if err := s.loadHosts(ctx); err != nil {
 		return "", err
@@ -204,10 +205,11 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 			return r.VolumeDir == v.Dir && r.State != wire.VolumeRetired
 		})
 		if err != nil {
-			return "", fmt.Errorf("%w. %s", err, forget)
+			return "", suggest.Wrap(err, forget)
 		}
 		if slices.ContainsFunc(rows, func(r StoredRow) bool { return r.State == wire.VolumeMoving }) {
-			return "", refuse("a move of volume %q has not finished; wait for that command, or cancel the move with: %s", s.shown(v.Path), s.moveCommand(host, v.Path))
+			return "", refusal(suggest.Textf("a move of volume %q has not finished; wait for that command", s.shown(v.Path)).
+				With(suggest.Sequence("Or cancel the move", s.moveCommand(host, v.Path))))
 		}
 		doomed = append(doomed, rows...)
 	}
@@ -215,13 +217,13 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 	// listing omits, such as a symlink or another user's directory.
 	hosts, err := s.deletableHosts(ctx, &deletion{entry: v.current(), dir: v.Dir, paths: []string{"."}})
 	if errors.Is(err, errUnknownHost) {
-		return "", fmt.Errorf("%w. %s", err, forget)
+		return "", suggest.Wrap(err, forget)
 	} else if err != nil {
 		return "", err
 	}
 	for _, host := range hosts {
 		if !slices.ContainsFunc(doomed, func(r StoredRow) bool { return r.Host == host }) {
-			return "", refuse("%s:%s is not one of your volumes, so rc does not delete it. %s", host, v.Dir, forget)
+			return "", refusal(suggest.Textf("%s:%s is not one of your volumes, so rc does not delete it", host, v.Dir).With(forget))
 		}
 	}
 	summary := "the volume did not exist on " + strings.Join(s.hostsOf(v.Volume), ", ")
@@ -246,9 +248,10 @@ func (s *Session) noteOtherCopies(dir string, deleted, all []StoredRow) {
 		switch {
 		case r.StoredVolume == nil, r.VolumeDir != dir, slices.ContainsFunc(deleted, r.isSameDirectory):
 		case r.State == wire.VolumeRetired:
-			s.Note(fmt.Sprintf("%s still has a retired copy. "+textfmt.Step+"To delete it: %s", r.Host, command("volume", "remove", r.Location(), "--delete")))
+			s.Note(suggest.Textf("%s still has a retired copy", r.Host).
+				With(suggest.RC("To delete it", "volume", "remove", r.Location(), "--delete")))
 		default: // another machine may have moved the volume there
-			s.Note(fmt.Sprintf("%s also has a copy, which was not deleted. %s", r.Host, seeAll))
+			s.Note(suggest.Textf("%s also has a copy, which was not deleted", r.Host).With(showAllVolumes))
 		}
 	}
 }
@@ -262,7 +265,8 @@ func (s *Session) forgetDeleted(ctx context.Context, v located) error {
 			return err
 		}
 	}
-	s.Note(fmt.Sprintf("%s still lists %q, so jobs need a volume there unless you delete that entry. "+textfmt.Step+"Create a new one: %s", s.File.Name, s.shown(v.Path), s.Cluster.SlotCommand(slot, "add")))
+	s.Note(suggest.Textf("%s still lists %q, so jobs need a volume there unless you delete that entry",
+		s.File.Name, s.shown(v.Path)).With(s.Cluster.SlotStep("Create a new one", slot, "add")))
 	return nil
 }
 
@@ -383,7 +387,7 @@ func (s *Session) deleteOnHost(ctx context.Context, r StoredRow) error {
 		case deletion.State != wire.DeletionRunning:
 			return refuse("cannot delete %s: %s", r.Location(), deletion.Message)
 		case first: // each request waits on the host, so the loop needs no pause
-			s.Note(fmt.Sprintf("deleting %s; the host continues if you interrupt this command", r.Location()))
+			s.Note(suggest.Textf("deleting %s; the host continues if you interrupt this command", r.Location()))
 		}
 	}
 }

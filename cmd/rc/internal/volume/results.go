@@ -18,7 +18,7 @@ import (
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -106,13 +106,13 @@ func (f *finder) find(ctx context.Context) (found []*jobResults, err error) {
 		switch {
 		case failure.CodeOf(err) == failure.ExitNotFound && id != f.From:
 			if isNeeded {
-				f.Warn(fmt.Sprintf("the results of %s no longer exist, so the volume lacks any that were not fetched", id))
+				f.Warn(suggest.Textf("the results of %s no longer exist, so the volume lacks any that were not fetched", id))
 			}
 			continue
 		case err != nil:
-			return nil, refuse("%s. "+textfmt.Step+"Use only local files: %s", failure.Text(err), f.commandWithoutResults())
+			return nil, refusal(failure.Message(err).With(suggest.Sequence("Use only local files", f.commandWithoutResults())))
 		case len(results.files)+len(results.deleted) == 0 && id == f.From && len(results.ancestors) == 0:
-			return nil, failure.NotFound(fmt.Sprintf("%s has no results in %q. "+textfmt.Step+"See: rc files %[1]s", id, f.entry.Path))
+			return nil, failure.NotFound(fmt.Sprintf("%s has no results in %q", id, f.entry.Path), suggest.RC("See", "files", id))
 		}
 		found = append(found, results)
 		for ancestor := range results.ancestors {
@@ -177,7 +177,8 @@ func (f *finder) candidates(ctx context.Context) (ids []string, _ error) {
 			return nil, err
 		}
 		if view != nil && mirror.JobOf(&view.Job) != awaited {
-			return nil, refuse("the newest files are results of %s in another cluster; fetch them from there. "+textfmt.Step+"Use only local files: %s", id, f.commandWithoutResults())
+			return nil, refusal(suggest.Textf("the newest files are results of %s in another cluster; fetch them from there", id).
+				With(suggest.Sequence("Use only local files", f.commandWithoutResults())))
 		}
 		ids = append(ids, id)
 	}
@@ -213,11 +214,12 @@ func (f *finder) resultsOf(ctx context.Context, id string) (*jobResults, error) 
 		}
 	}
 	if len(r.files) > 0 && !client.Terminal(j) {
-		return nil, fmt.Errorf("%s is still writing to %q. "+textfmt.Step+"Wait for it: rc wait %[1]s && %[3]s", id, f.entry.Path, f.commandWith(func(*AddOptions) {}))
+		wait := suggest.Sequence("Wait for it", command("wait", id), f.commandWith(func(*AddOptions) {}))
+		return nil, suggest.Textf("%s is still writing to %q", id, f.entry.Path).With(wait).Err()
 	}
 	if len(r.files) > 0 {
 		for _, warning := range list.Warnings {
-			f.Warn(warning)
+			f.Warn(suggest.Text(warning))
 		}
 	}
 	f.addDeletions(r, j, list)

@@ -20,7 +20,7 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
 	"rcd/internal/clock"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -32,7 +32,7 @@ type Session struct {
 	Profile   string
 	Submitter string
 	// Note, Warn and Progress can be called concurrently.
-	Note, Warn func(line string)
+	Note, Warn func(suggest.Message)
 	Progress   func(filecopy.Progress)
 	// Confirm returns nil if the user agrees to an action, such as "delete out".
 	Confirm func(action string) error
@@ -42,12 +42,31 @@ type Session struct {
 }
 
 var (
-	errUnreachable = errors.New("is unreachable; try again when it is back. " + textfmt.Step + "See: rc hosts")
-	errUnknownHost = errors.New("is not in the cluster. " + textfmt.Step + "See: rc hosts")
+	showHosts      = suggest.RC("See", "hosts")
+	showVolumes    = suggest.RC("See", "volume", "list")
+	showAllVolumes = suggest.RC("See", "volume", "list", "--all")
 )
 
-func refuse(format string, args ...any) error {
-	return &failure.State{Exit: failure.ExitFailed, Code: "volume_refused", Text: fmt.Sprintf(format, args...)}
+var (
+	errUnreachable = suggest.Text("is unreachable; try again when it is back").With(showHosts).Err()
+	errUnknownHost = suggest.Text("is not in the cluster").With(showHosts).Err()
+)
+
+// hostNotFound returns the error for a host that the user has named, but that is not in the cluster.
+func hostNotFound(host string) error {
+	m := suggest.Of(errUnknownHost)
+	return failure.NotFound(fmt.Sprintf("host %q %s", host, m.Text), m.Steps...)
+}
+
+// asText adapts Session.Note or Session.Warn for code whose messages have no steps.
+func asText(report func(suggest.Message)) func(string) {
+	return func(line string) { report(suggest.Text(line)) }
+}
+
+func refuse(format string, args ...any) error { return refusal(suggest.Textf(format, args...)) }
+
+func refusal(m suggest.Message) error {
+	return failure.Refusal(failure.ExitFailed, "volume_refused", m)
 }
 
 func (s *Session) loadHosts(ctx context.Context) (err error) {
@@ -87,7 +106,7 @@ func (s *Session) onHost(ctx context.Context, host string, operation func(io.Rea
 		return fmt.Errorf("host %q %w", host, errUnreachable)
 	}
 	o := client.CopyOptions{DeviceID: s.hosts[at].Devices[0], Submitter: s.Submitter}
-	o.Options = filecopy.Options{Silence: client.DefaultCopySilence, Note: s.Note, Progress: s.Progress}
+	o.Options = filecopy.Options{Silence: client.DefaultCopySilence, Note: asText(s.Note), Progress: s.Progress}
 	_, _, err := client.ResumeCopy(ctx, o, func() (string, filecopy.Result, error) {
 		opened, err := s.Cluster.Client.OpenCopy(ctx, o)
 		if err != nil {
@@ -157,20 +176,19 @@ func (s *Session) shown(name string) string {
 	return name
 }
 
-// command returns an rc command line that can be pasted into a shell.
-func command(words ...string) string {
-	line := "rc"
-	for _, word := range words {
-		line += " " + textfmt.ShellWord(word)
-	}
-	return line
-}
+// command returns the argument list of an rc command, for suggest.Sequence.
+func command(args ...string) []string { return append([]string{"rc"}, args...) }
 
 // volumeCommand returns an rc volume command for a path, with the session's profile.
-func (s *Session) volumeCommand(verb, name string, flags ...string) string {
+func (s *Session) volumeCommand(verb, name string, flags ...string) []string {
+	return s.commandInProfile(s.Profile, verb, name, flags...)
+}
+
+// commandInProfile is like volumeCommand, for any profile.
+func (s *Session) commandInProfile(profile, verb, name string, flags ...string) []string {
 	words := []string{"volume", verb, s.shown(name)}
-	if s.Profile != "" {
-		words = append(words, "--profile", s.Profile)
+	if profile != "" {
+		words = append(words, "--profile", profile)
 	}
 	return command(append(words, flags...)...)
 }

@@ -18,7 +18,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/files/filename"
 	"rcd/internal/files/volumedir"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -108,7 +108,7 @@ func (y *outputSyncer) typed(names []string) (words []string) {
 
 // commandFor returns the command line "rc volume VERB" for names, which are paths relative to the
 // volume.
-func (y *outputSyncer) commandFor(verb string, names []string, flags ...string) string {
+func (y *outputSyncer) commandFor(verb string, names []string, flags ...string) []string {
 	if y.Profile != "" {
 		flags = append(flags, "--profile", y.Profile)
 	}
@@ -165,13 +165,14 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 		// because it does not know which paths were being synced. So if the user names the whole
 		// volume, sync only the unfinished paths.
 		if len(unfinished) > 0 && slices.Equal(y.paths, []string{"."}) && !slices.Equal(y.paths, unfinished) {
-			y.Note("finishing the interrupted sync of " + strings.Join(y.typed(unfinished), ", "))
+			y.Note(suggest.Text("finishing the interrupted sync of " + strings.Join(y.typed(unfinished), ", ")))
 			y.paths, y.plans = unfinished, nil
 			return y.planPaths(ctx)
 		}
 		named := filecopy.SyncPaths{Paths: y.only.Paths}
 		if slices.ContainsFunc(unfinished, func(name string) bool { return !named.Covers(name) }) {
-			return refuse("an earlier sync was interrupted, so jobs cannot use volume %q. "+textfmt.Step+"Finish it first: %s", y.shown(y.volume.Path), y.commandFor("sync", unfinished))
+			return refusal(suggest.Textf("an earlier sync was interrupted, so jobs cannot use volume %q", y.shown(y.volume.Path)).
+				With(suggest.Sequence("Finish it first", y.commandFor("sync", unfinished))))
 		}
 		if err := y.checkPathsExist(unfinished); err != nil {
 			return err
@@ -190,7 +191,7 @@ func (y *outputSyncer) planPaths(ctx context.Context) error {
 		y.plans = append(y.plans, hostPlan{host: host, SyncPlan: plan})
 	}
 	if len(y.plans) == 0 {
-		return refuse("the cluster has no hosts. " + textfmt.Step + "See: rc hosts")
+		return refusal(suggest.Text("the cluster has no hosts").With(showHosts))
 	}
 	return nil
 }
@@ -207,7 +208,8 @@ func (y *outputSyncer) checkPathsExist(unfinished []string) error {
 			shown := y.typed([]string{name})[0]
 			return refuse("rc does not upload %q, because it is a credential, desktop metadata, a copy of the volume's version, or behind a symbolic link", shown)
 		}
-		return failure.NotFound(fmt.Sprintf("%q does not exist on this machine. "+textfmt.Step+"Delete it on the host: %s", y.typed([]string{name})[0], y.commandFor("clear", []string{name})))
+		return failure.NotFound(fmt.Sprintf("%q does not exist on this machine", y.typed([]string{name})[0]),
+			suggest.Sequence("Delete it on the host", y.commandFor("clear", []string{name})))
 	}
 	return nil
 }
@@ -240,18 +242,23 @@ func (y *outputSyncer) checkLargeFiles(there hostCopy, interrupted bool) error {
 			changed = append(changed, name)
 		}
 	}
-	text := fmt.Sprintf("%s has weights or large files that are not on this machine: %s; nothing was changed. ", there.host, y.describeNames(lacking))
+	text := fmt.Sprintf("%s has weights or large files that are not on this machine: %s; nothing was changed",
+		there.host, y.describeNames(lacking))
+	var steps []suggest.Step
 	switch {
 	case len(changed) == 0 || interrupted:
 	case len(changed) <= maxNamedFiles:
-		text += textfmt.Step + "Keep them, and upload single files: " + y.commandFor("sync", changed)
+		steps = append(steps, suggest.Sequence("Keep them, and upload single files",
+			y.commandFor("sync", changed)))
 	default:
-		text += textfmt.Step + "Keep them, and upload single files, for example: " + y.commandFor("sync", changed[:1])
+		steps = append(steps, suggest.Sequence("Keep them, and upload single files, for example",
+			y.commandFor("sync", changed[:1])))
 	}
 	if len(lacking) > maxNamedFiles {
 		lacking = y.paths
 	}
-	return refuse("%s"+textfmt.Step+"Delete them permanently, and then sync again: %s", text, y.commandFor("clear", lacking))
+	return refusal(suggest.Text(text).With(steps...).
+		With(suggest.Sequence("Delete them permanently, and then sync again", y.commandFor("clear", lacking))))
 }
 
 func (y *outputSyncer) describeNames(names []string) string {
@@ -283,7 +290,7 @@ func (y *outputSyncer) warnOfMixtures(there hostCopy) {
 	staying = slices.DeleteFunc(staying, func(name string) bool { return !hasWeights[path.Dir(name)] })
 	if len(staying) > 0 {
 		slices.Sort(staying)
-		y.Warn(fmt.Sprintf("%s keeps its own version of %s beside the uploaded files, so jobs can read a mix of two checkpoints", there.host, y.describeNames(staying)))
+		y.Warn(suggest.Textf("%s keeps its own version of %s beside the uploaded files, so jobs can read a mix of two checkpoints", there.host, y.describeNames(staying)))
 	}
 }
 
@@ -304,7 +311,7 @@ func (y *outputSyncer) confirmPaths(ctx context.Context) error {
 	}
 	if slices.ContainsFunc(y.local.skipped, (&filecopy.SyncPaths{Paths: y.only.Paths}).Covers) {
 		for _, warning := range y.local.warnings {
-			y.Warn(warning)
+			y.Warn(suggest.Text(warning))
 		}
 	}
 	action := fmt.Sprintf("sync %s on %s", strings.Join(y.typed(y.paths), ", "), strings.Join(hosts, ","))
@@ -343,8 +350,9 @@ func (y *outputSyncer) checkJobs(ctx context.Context, hosts []string) (uses, err
 	if y.NoDelete {
 		flags = append(flags, "--no-delete")
 	}
-	return nil, refuse("running jobs could overwrite your files in %q, or read a mix of old and new ones: %s; nothing was changed. Wait for them, or stop them. "+textfmt.Step+"Sync anyway: %s",
-		y.shown(y.volume.Path), y.nameUses(running), y.commandFor("sync", y.paths, flags...))
+	return nil, refusal(suggest.Textf("running jobs could overwrite your files in %q, or read a mix of old and new ones: %s; nothing was changed. Wait for them, or stop them",
+		y.shown(y.volume.Path), y.nameUses(running)).
+		With(suggest.Sequence("Sync anyway", y.commandFor("sync", y.paths, flags...))))
 }
 
 // syncPathsOn carries out an approved plan on a host. If approved is nil, it changes nothing and
@@ -353,7 +361,8 @@ func (y *outputSyncer) syncPathsOn(ctx context.Context, host string, approved *f
 	how := filecopy.SyncOptions{Only: y.only, NoDelete: y.NoDelete, Approved: approved}
 	plan, sent, err := y.transfer(ctx, host, how)
 	if errors.Is(err, filecopy.ErrNotFound) {
-		err = refuse("volume %q does not exist on %s. "+textfmt.Step+"Create it: %s", y.shown(y.volume.Path), host, y.volumeCommand("add", y.volume.Path))
+		err = refusal(suggest.Textf("volume %q does not exist on %s", y.shown(y.volume.Path), host).
+			With(suggest.Sequence("Create it", y.volumeCommand("add", y.volume.Path))))
 	}
 	return plan, sent, err
 }
@@ -365,7 +374,7 @@ func (y *outputSyncer) applyPaths(ctx context.Context) (synced []failure.SyncedC
 		_, sent, err := y.syncPathsOn(ctx, p.host, &p.SyncPlan)
 		if err != nil {
 			if sent > 0 {
-				y.Warn(fmt.Sprintf("jobs cannot use volume %q until this sync is complete", y.shown(y.volume.Path)))
+				y.Warn(suggest.Textf("jobs cannot use volume %q until this sync is complete", y.shown(y.volume.Path)))
 			}
 			return synced, err
 		}

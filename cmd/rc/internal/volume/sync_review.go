@@ -9,6 +9,7 @@ import (
 
 	"rcd/filecopy"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
@@ -16,7 +17,7 @@ import (
 // This file decides whether a planned sync may proceed.
 
 // commandWith returns the user's command for this volume, with further flags.
-func (y *syncer) commandWith(flags ...string) string {
+func (y *syncer) commandWith(flags ...string) []string {
 	if y.NoDelete {
 		flags = append(flags, "--no-delete")
 	}
@@ -105,14 +106,18 @@ func (y *syncer) checkForce() error {
 		if p.Kept.Count > 0 {
 			text += fmt.Sprintf("; --force also overwrites %s that only the host changed", y.describe(p.Kept))
 		}
-		text += "; nothing was changed. "
+		text += "; nothing was changed"
+		var steps []suggest.Step
 		if p.losesMost() {
-			text += textfmt.Step + "If your files are a sample, keep the volume as it is: " + y.volumeCommand("sync", y.volume.Path, "--ignore-changes")
+			steps = append(steps, suggest.Sequence("If your files are a sample, keep the volume as it is",
+				y.volumeCommand("sync", y.volume.Path, "--ignore-changes")))
 		}
 		if p.Deleted.Count > 0 && !y.NoDelete && !isMostOf(p.Loss.Shrunk, p.Loss.Total) {
-			text += textfmt.Step + "Upload without deleting: " + y.commandWith("--no-delete")
+			steps = append(steps, suggest.Sequence("Upload without deleting",
+				y.commandWith("--no-delete")))
 		}
-		return refuse("%s"+textfmt.Step+"Make the volume match your files: %s", text, y.commandWith("--force"))
+		return refusal(suggest.Text(text).With(steps...).
+			With(suggest.Sequence("Make the volume match your files", y.commandWith("--force"))))
 	}
 	return nil
 }
@@ -121,7 +126,7 @@ func (y *syncer) checkForce() error {
 // anything but earlier uploads, or affect unfinished jobs.
 func (y *syncer) confirm(ctx context.Context) error {
 	for _, warning := range y.local.warnings {
-		y.Warn(warning)
+		y.Warn(suggest.Text(warning))
 	}
 	name := y.shown(y.volume.Path)
 	var effects, changed []string
@@ -166,12 +171,12 @@ func (y *syncer) warnOfJobs(all uses, changed []string) (effects []string) {
 	affected := y.affected(all, changed)
 	if running := affected.inState(wire.UseRunning); len(running) > 0 {
 		jobs := y.nameUses(running)
-		y.Warn(fmt.Sprintf("running jobs can read a mix of old and new files in %q: %s", name, jobs))
+		y.Warn(suggest.Textf("running jobs can read a mix of old and new files in %q: %s", name, jobs))
 		effects = append(effects, "change the files of "+jobs)
 	}
 	if requeued := affected.inState(wire.UseRequeued); len(requeued) > 0 {
 		jobs := y.nameUses(requeued)
-		y.Warn(fmt.Sprintf("preempted or retried jobs will continue with other files in %q than they started with: %s", name, jobs))
+		y.Warn(suggest.Textf("preempted or retried jobs will continue with other files in %q than they started with: %s", name, jobs))
 		effects = append(effects, "change the files of "+jobs+" between attempts")
 	}
 	if stale := all.jobs().on(y.missed); len(stale) > 0 {
@@ -185,23 +190,24 @@ func (y *syncer) warnOfJobs(all uses, changed []string) (effects []string) {
 func (y *syncer) warnOfStaleJobs(ctx context.Context) {
 	all, _ := y.usesOf(ctx, y.volume.Volume) // the caller fails anyway, with a more useful error
 	if stale := all.jobs().on(y.missed); len(stale) > 0 {
-		y.Warn(fmt.Sprintf("unfinished jobs can read the old files in %q when %s is back: %s", y.shown(y.volume.Path), strings.Join(y.missed, " or "), y.nameUses(stale)))
+		y.Warn(suggest.Textf("unfinished jobs can read the old files in %q when %s is back: %s", y.shown(y.volume.Path), strings.Join(y.missed, " or "), y.nameUses(stale)))
 	}
 }
 
 func (y *syncer) show(p hostPlan) {
 	name := y.shown(y.volume.Path)
 	if p.Changes() > 0 {
-		y.Note(fmt.Sprintf("%q on %s: %d to add, %d to replace, %d to delete (%s to upload)", name, p.host, p.Added.Count, p.Replaced.Count, p.Deleted.Count, textfmt.Size(p.Bytes)))
+		y.Note(suggest.Textf("%q on %s: %d to add, %d to replace, %d to delete (%s to upload)", name, p.host, p.Added.Count, p.Replaced.Count, p.Deleted.Count, textfmt.Size(p.Bytes)))
 	}
 	if p.Kept.Count > 0 {
-		y.Warn(fmt.Sprintf("keeping %s that changed on %s but not locally. "+textfmt.Step+"To overwrite such files: %s", y.describe(p.Kept), p.host, y.commandWith("--force")))
+		y.Warn(suggest.Textf("keeping %s that changed on %s but not locally", y.describe(p.Kept), p.host).
+			With(suggest.Sequence("To overwrite such files", y.commandWith("--force"))))
 	}
 	if p.Linked.Count > 0 {
 		y.showLinked(p)
 	}
 	if p.Spared.Count > 0 {
-		y.Note(fmt.Sprintf("keeping %s on %s that you do not have locally", y.describe(p.Spared), p.host))
+		y.Note(suggest.Textf("keeping %s on %s that you do not have locally", y.describe(p.Spared), p.host))
 	}
 }
 
@@ -212,9 +218,11 @@ func (y *syncer) showLinked(p hostPlan) {
 		links += fmt.Sprintf(" and %d more", p.Linked.Count-1)
 	}
 	text := fmt.Sprintf("keeping the files on %s that replace %s; a sync never follows links, so it does not update these files", p.host, links)
+	var steps []suggest.Step
 	if !worktree.LeadsToCredentials(y.localPath(path.Join(y.volume.Path, link))) {
 		parent := p.host + ":" + path.Join(y.volume.Dir, path.Dir(link)) + "/"
-		text += ". " + textfmt.Step + "To update them: " + command("cp", "-L", y.example(p.Linked), parent)
+		steps = append(steps, suggest.Sequence("To update them",
+			command("cp", "-L", y.example(p.Linked), parent)))
 	}
-	y.Note(text)
+	y.Note(suggest.Text(text).With(steps...))
 }

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
+	"rcd/internal/text/suggest"
 )
 
 // This file records on this machine what was uploaded, so that rc can detect later local changes
@@ -74,7 +75,7 @@ func (s *Session) recordSynced(ctx context.Context, dir, host string, source *fi
 	if err != nil {
 		return err
 	}
-	slow := time.AfterFunc(2*time.Second, func() { s.Note("computing checksums, to recognize later edits") })
+	slow := time.AfterFunc(2*time.Second, func() { s.Note(suggest.Text("computing checksums, to recognize later edits")) })
 	defer slow.Stop()
 	// The upload is complete, so an error must not fail it. Without checksums, touch counts as an edit.
 	_ = localchanges.Data{Dir: source.Dir, Source: source.ID, Manifest: store.ManifestFile(dir)}.SaveSums(ctx)
@@ -116,7 +117,7 @@ func (s *Session) withoutIgnored(ctx context.Context, volumes []located) (rest [
 			return nil, err
 		}
 		if ignored {
-			s.Note(fmt.Sprintf("skipped %q because of --ignore-changes; name it to sync it", s.shown(v.Path)))
+			s.Note(suggest.Textf("skipped %q because of --ignore-changes; name it to sync it", s.shown(v.Path)))
 		} else {
 			rest = append(rest, v)
 		}

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 )
 
 // This file decides which local files may be uploaded to a volume.
@@ -37,13 +38,13 @@ func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, e
 	if warning, err := fetch.UndoInterruptedFetch(ctx, s.File.Root); err != nil {
 		return nil, err
 	} else if warning != "" {
-		s.Warn(warning)
+		s.Warn(suggest.Text(warning))
 	}
 	local := s.localPath(mountPoint)
 	if _, err := os.Lstat(local); errors.Is(err, fs.ErrNotExist) {
 		return &upload{}, nil
 	}
-	all, err := filecopy.ReadVolumeTree(ctx, local, filecopy.Options{Note: s.Warn})
+	all, err := filecopy.ReadVolumeTree(ctx, local, filecopy.Options{Note: asText(s.Warn)})
 	if errors.Is(err, filecopy.ErrNotFound) {
 		return nil, refuse("%v; fix or remove the link, or name a directory on the host with --dir", err)
 	}
@@ -96,10 +97,10 @@ func (a *adder) omitIncomplete(planned *seed) {
 	}
 	found := fetch.OmitIncomplete(planned.local.dir, planned.tree)
 	if len(found.Omitted) > 0 {
-		a.Warn(fmt.Sprintf("the new volume has no checkpoint in %s, because the weights are not on this machine; of the files there, only logs and metrics are uploaded", a.quotedPaths(found.Omitted)))
+		a.Warn(suggest.Textf("the new volume has no checkpoint in %s, because the weights are not on this machine; of the files there, only logs and metrics are uploaded", a.quotedPaths(found.Omitted)))
 	}
 	if len(found.Missing) > 0 {
-		a.Warn(fmt.Sprintf("the new volume lacks %s, which this machine does not have; the weights that you have are uploaded, but may not be a whole checkpoint", a.quotedPaths(found.Missing)))
+		a.Warn(suggest.Textf("the new volume lacks %s, which this machine does not have; the weights that you have are uploaded, but may not be a whole checkpoint", a.quotedPaths(found.Missing)))
 	}
 }
 

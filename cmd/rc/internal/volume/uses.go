@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -95,8 +96,9 @@ func (s *Session) nameUses(all uses) string {
 // stepsToEnd returns suggested commands that wait for or stop the jobs and services in all. It
 // never suggests stopping another user's work. It covers at most maxNamedUses of them; repeating
 // the refused command lists the rest.
-func (s *Session) stepsToEnd(all uses) (steps string) {
-	var jobs, ownJobs, stop, owners []string
+func (s *Session) stepsToEnd(all uses) (steps []suggest.Step) {
+	var jobs, ownJobs, owners []string
+	var stop [][]string
 	users := all.users()
 	for _, u := range users[:min(len(users), maxNamedUses)] {
 		if u.Job != "" {
@@ -112,17 +114,17 @@ func (s *Session) stepsToEnd(all uses) (steps string) {
 		}
 	}
 	if len(jobs) == min(len(users), maxNamedUses) && !slices.ContainsFunc(all, s.isStuck) {
-		steps += textfmt.Step + "Wait: " + command(append([]string{"wait"}, jobs...)...)
+		steps = append(steps, suggest.RC("Wait", append([]string{"wait"}, jobs...)...))
 	}
 	if len(ownJobs) > 0 {
 		stop = slices.Insert(stop, 0, command(append([]string{"kill"}, ownJobs...)...))
 	}
 	if len(stop) > 0 {
-		steps += textfmt.Step + "Stop: " + strings.Join(stop, " && ")
+		steps = append(steps, suggest.Sequence("Stop", stop...))
 	}
 	if len(owners) > 0 {
 		slices.Sort(owners)
-		steps += textfmt.Step + fmt.Sprintf("Ask %s to stop using the volume", strings.Join(slices.Compact(owners), " and "))
+		steps = append(steps, suggest.Advice("Ask "+strings.Join(slices.Compact(owners), " and ")+" to stop using the volume"))
 	}
 	return steps
 }
@@ -142,10 +144,10 @@ func (all uses) withServices() uses {
 // deletionInUseError returns the error for an attempt to delete a volume that u, a job or service,
 // still refers to.
 func (s *Session) deletionInUseError(u wire.VolumeUser) error {
-	text := u.Advice()
+	message := u.Explanation()
 	if s.isForeign(u) {
 		foreign := uses{{VolumeUser: u}}
-		text = fmt.Sprintf("the volume is in use by %s. %s", s.nameUses(foreign), s.stepsToEnd(foreign))
+		message = suggest.Text("the volume is in use by " + s.nameUses(foreign)).With(s.stepsToEnd(foreign)...)
 	}
-	return &failure.State{Exit: failure.ExitFailed, Code: wire.CodeVolumeInUse, Text: text}
+	return failure.Refusal(failure.ExitFailed, wire.CodeVolumeInUse, message)
 }

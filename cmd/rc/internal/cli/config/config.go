@@ -20,6 +20,7 @@ import (
 	"rcd/internal/auth/login"
 	"rcd/internal/disk/durable"
 	"rcd/internal/net/pki"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -63,7 +64,7 @@ func Load(flag string, env func(string) string, stderr io.Writer) Config {
 	case errors.As(c.Err, new(login.PinError)):
 		c.Err = &failure.Usage{Text: c.Err.Error(), Verb: "context"}
 	case errors.As(c.Err, new(login.NoContextError)):
-		c.Err = failure.WithSteps(failure.NotFound(human.Clean(c.Err.Error())), failure.ListContexts)
+		c.Err = failure.NotFound(human.Clean(c.Err.Error()), suggest.RC("List the contexts", "context", "list"))
 	case errors.As(c.Err, new(login.ForeignError)):
 		c.Err = failure.Forbidden(human.Clean(c.Err.Error()))
 	}

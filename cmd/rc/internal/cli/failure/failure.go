@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -36,47 +37,63 @@ type CopySummary struct {
 
 // Usage is an error in the command line.
 type Usage struct {
-	Text string
-	Verb string // command whose help the message names; "": the one that runs
+	Text  string
+	Verb  string         // command whose help the message names; "": the one that runs
+	Steps []suggest.Step // if there are none, the message names the help
 }
 
+// Misuse returns a message as a Usage error.
+func Misuse(m suggest.Message) error { return &Usage{Text: m.Text, Steps: m.Steps} }
+
 func (e *Usage) Error() string {
-	// Text that ends with a suggested command gets no hint, which would look like part of that
-	// command.
-	if strings.Contains(e.Text, textfmt.Step) {
-		return e.Text
+	if len(e.Steps) > 0 {
+		return suggest.Text(e.Text).With(e.Steps...).String()
 	}
 	return e.Text + "; " + e.hint()
 }
 
-func (e *Usage) hint() string { return "see: " + e.helpCommand() }
+// NextSteps implements suggest.Stepper.
+func (e *Usage) NextSteps() []suggest.Step { return e.Steps }
 
-func (e *Usage) helpCommand() string { return strings.TrimSpace("rc "+e.Verb) + " --help" }
+func (e *Usage) hint() string { return "see: " + e.help().Command() }
+
+func (e *Usage) help() suggest.Step {
+	return suggest.RC("Show the usage", append(strings.Fields(e.Verb), "--help")...)
+}
 
 // State is an error that rc itself finds in the state of the cluster.
 type State struct {
-	Exit             int
-	Code, Text, hint string
+	Exit       int
+	Code, Text string
+	Steps      []suggest.Step
 }
 
-func (e *State) Error() string { return e.Text }
+func (e *State) Error() string { return suggest.Text(e.Text).With(e.Steps...).String() }
+
+// NextSteps implements suggest.Stepper.
+func (e *State) NextSteps() []suggest.Step { return e.Steps }
+
+// Refusal returns a message as a State error.
+func Refusal(exit int, code string, m suggest.Message) error {
+	return &State{Exit: exit, Code: code, Text: m.Text, Steps: m.Steps}
+}
 
 // NotFound means that a job, device or another named object does not exist.
-func NotFound(text string) error {
-	return &State{Exit: ExitNotFound, Code: wire.CodeNotFound, Text: text}
+func NotFound(text string, steps ...suggest.Step) error {
+	return Refusal(ExitNotFound, wire.CodeNotFound, suggest.Text(text).With(steps...))
 }
 
 // Busy means that no device is free and the user does not want to wait.
-func Busy(text string) error {
-	return &State{Exit: exitBusy, Code: wire.CodeNoDevice, Text: text}
+func Busy(text string, steps ...suggest.Step) error {
+	return Refusal(exitBusy, wire.CodeNoDevice, suggest.Text(text).With(steps...))
 }
 
 // CodeNotOwner is the code of a request that only the owner of a job can make.
 const CodeNotOwner = "not_job_owner"
 
-// Forbidden means that an object belongs to another submitter.
-func Forbidden(text string) error {
-	return &State{Exit: exitForbidden, Code: CodeNotOwner, Text: text, hint: Hints[exitForbidden]}
+// Forbidden means that an object belongs to another submitter. It also suggests rc whoami.
+func Forbidden(text string, next ...suggest.Step) error {
+	return Refusal(exitForbidden, CodeNotOwner, suggest.Text(text).With(next...).With(steps.ShowSelf))
 }
 
 // Result is an error, or the result of a job or a change, as one line of JSON. With -o json and -o jsonl,
@@ -99,26 +116,23 @@ type Result struct {
 
 	// Code is how the job ended, or that of an error: from the controllers, or usage, interrupted,
 	// deadline or failed. "" means success.
-	Code    string `json:"code"`
-	Message string `json:"message"` // one line
-	Hint    string `json:"hint"`    // what to do next; "" if the message contains it
+	Code    string          `json:"code"`
+	Message suggest.Message `json:"message"` // one line
+	Hint    suggest.Message `json:"hint"`    // what to do next; "" if the message contains it
 	// RetryAfter is in seconds; 0 if a retry would fail again or the time is
 	// unknown.
 	RetryAfter int64 `json:"retry_after"`
 	// RequestID is the ID of a request for a change, "" for reads.
 	RequestID string `json:"request_id"`
-	// Steps is set just before r is encoded; see NextSteps.
+	// Steps is set just before r is encoded; see NextSteps and ForPrograms.
 	Steps []Step `json:"steps,omitempty"`
-	// Next contains additional steps, each preceded by textfmt.Step. It preserves the steps of
-	// Message and Hint after their markers have been removed.
-	Next string `json:"-"`
-	// suggested has general steps for this kind of error, which apply if there are no others.
-	suggested string
+	// Next contains further steps for programs, such as those of the warnings.
+	Next []suggest.Step `json:"-"`
 
 	// Advice is how a job of rc run that has not started could start sooner.
 	Advice []wire.Advice `json:"advice,omitempty"`
 	// Warnings are those of rc run about its files and its results, and the messages of rc cp.
-	Warnings []string `json:"warnings,omitempty"`
+	Warnings []suggest.Message `json:"warnings,omitempty"`
 
 	Fetch *Fetched `json:"fetch,omitempty"` // of rc fetch and --fetch
 	Push  *Pushed  `json:"push,omitempty"`  // of rc push
@@ -130,15 +144,9 @@ type Result struct {
 	*CopySummary
 }
 
-// Inline returns r prepared for encoding: the steps in Message, Hint and Warnings lose their
-// markers and stay on the same line as the text before them.
-func (r Result) Inline() Result {
-	r.Message, r.Hint = textfmt.StepsInline(r.Message), textfmt.StepsInline(r.Hint)
-	r.Warnings = slices.Clone(r.Warnings)
-	for i, warning := range r.Warnings {
-		r.Warnings[i] = textfmt.StepsInline(warning)
-	}
-	return r
+// NextSteps returns the steps of Message and Hint, followed by Next.
+func (r Result) NextSteps() []suggest.Step {
+	return slices.Concat(r.Message.Steps, r.Hint.Steps, r.Next)
 }
 
 // Codes that several commands use.
@@ -149,16 +157,6 @@ const (
 
 // Of returns an error in the form for programs.
 func Of(err error) Result {
-	r := describe(err)
-	if usage, ok := errors.AsType[*Usage](err); ok {
-		r.suggested = textfmt.Steps("Show the usage: " + usage.helpCommand())
-	}
-	r.suggested = suggested(err, r.Code) + r.suggested
-	return r
-}
-
-// describe is Of without the suggested steps.
-func describe(err error) Result {
 	var (
 		usage   *Usage
 		state   *State
@@ -166,50 +164,47 @@ func describe(err error) Result {
 		refusal *client.APIError
 	)
 	seconds := func(f float64) int64 { return int64(math.Ceil(f)) }
+	whole := suggest.Of(err)
 	switch {
 	case errors.As(err, &usage):
-		return Result{Code: "usage", Message: usage.Text, Hint: usage.hint()}
+		return Result{Code: "usage", Message: suggest.Text(usage.Text).With(whole.Steps...), Hint: suggest.Text(usage.hint()),
+			Next: []suggest.Step{usage.help()}}
 	case errors.As(err, &state):
-		return Result{Code: state.Code, Message: state.Text, Hint: state.hint}
+		return Result{Code: state.Code, Message: suggest.Text(state.Text).With(whole.Steps...)}
 	case errors.As(err, &outage):
-		return Result{Code: outage.Code(), Message: outage.Message(), Hint: outage.Hint(),
+		return Result{Code: outage.Code(), Message: suggest.Text(outage.Message()), Hint: suggest.Text(outage.Hint()), Next: whole.Steps,
 			RetryAfter: seconds(outage.RetryAfter().Seconds()), RequestID: outage.RequestID}
 	case errors.As(err, &refusal):
-		hint := Hints[CodeOf(err)]
-		if refusal.Node == "" {
-			hint = "" // created by the client, with a hint in the message
-		}
-		return Result{Code: refusal.Code, Message: refusal.Message, Hint: hint,
+		return Result{Code: refusal.Code, Message: Rejection(refusal).With(whole.Steps...),
 			RetryAfter: seconds(refusal.RetryAfter.Seconds()), RequestID: refusal.RequestID}
 	case errors.Is(err, client.ErrNotFound):
-		return Result{Code: wire.CodeNotFound, Message: err.Error()}
+		return Result{Code: wire.CodeNotFound, Message: whole}
 	}
-	return Result{Code: "failed", Message: err.Error()}
+	return Result{Code: "failed", Message: whole}
 }
 
-// Hints are the next steps after a rejection by a controller, by exit code.
-var Hints = map[int]string{
-	ExitNotFound:  "list the jobs with rc jobs and the devices with rc devices",
-	exitForbidden: "check your submitter name and the role of your token with rc whoami",
-	exitBusy:      "try again later",
-}
+// Rejection returns the message of a rejection, without its code.
+func Rejection(e *client.APIError) suggest.Message { return suggest.Detach(e.Message, e.Steps) }
 
-// Text returns an error as one line, "code: message" if it has a code. It
-// omits the context that wraps a rejection or an outage.
-func Text(err error) string {
+// Message returns an error for people, as "code: message" if it has a code. It omits the context
+// that wraps a rejection or an outage.
+func Message(err error) suggest.Message {
 	var refusal *client.APIError
 	var outage *client.OutageError
 	var output *client.OutputError
 	switch {
 	case errors.As(err, &output):
-		return output.Err.Error()
+		return suggest.Of(output.Err)
 	case errors.As(err, &outage):
-		return outage.Code() + ": " + outage.Message() + ". " + outage.Hint()
+		return suggest.Text(outage.Code() + ": " + outage.Message() + ". " + outage.Hint())
 	case errors.As(err, &refusal):
-		return refusal.Error()
+		return suggest.Of(refusal).With(suggest.Of(err).Steps...)
 	}
-	return err.Error()
+	return suggest.Of(err)
 }
+
+// Text is Message as a string, with any steps at its end.
+func Text(err error) string { return Message(err).String() }
 
 // Codes of package fsm, which rc does not import.
 const (

@@ -1,6 +1,6 @@
 package failure
 
-import "rcd/internal/text/textfmt"
+import "rcd/internal/text/suggest"
 
 // Fetched is the part of the final object about a fetch of results. Its paths begin in Directory,
 // and have slashes.
@@ -46,7 +46,7 @@ type FetchedVolume struct {
 type Diverted struct {
 	Folder string          `json:"folder"` // "." for the files at the top
 	As     string          `json:"as"`
-	Why    textfmt.Message `json:"why"`
+	Why    suggest.Message `json:"why"`
 }
 
 // Beside is a file or a directory of the results that was written under another name.

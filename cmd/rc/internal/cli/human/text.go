@@ -57,13 +57,8 @@ const maxNote = 40
 func Brief(note string) string { return textfmt.Chars(Clean(note), maxNote) }
 func Whole(note string) string { return note }
 
-func WholeCommand(command []string) string {
-	var words []string
-	for _, word := range command {
-		words = append(words, textfmt.ShellWord(word))
-	}
-	return strings.Join(words, " ")
-}
+// WholeCommand returns a command as a line for a POSIX shell.
+func WholeCommand(command []string) string { return textfmt.ShellLine(command) }
 
 // WithNote appends a note in parentheses, if there is one.
 func WithNote(text, note string) string {

@@ -3,15 +3,15 @@ package term
 import (
 	"io"
 
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // LayOut formats a message for printing to w. Alternative steps each go on their own line. A single
 // step goes on its own line only on a terminal, where line wrapping would otherwise split the
 // command.
-func LayOut(w io.Writer, message string) string {
-	if textfmt.HasAlternatives(message) || OnTerminal(w) {
-		return textfmt.StepsBelow(message)
+func LayOut(w io.Writer, message suggest.Message) string {
+	if OnTerminal(w) {
+		return message.Lines()
 	}
-	return textfmt.Line(message)
+	return message.LayOut()
 }

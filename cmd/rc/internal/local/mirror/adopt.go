@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"fmt"
 	"io/fs"
 	"math"
 	"path"
@@ -13,7 +12,7 @@ import (
 
 	"rcd/internal/files/filename"
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // This file finds outputs that the user has renamed or copied, and adopts them as outputs.
@@ -51,7 +50,7 @@ type search struct {
 	sizes    map[int64]bool        // the file sizes that occur in Origins
 	vanished map[version]bool      // outputs that are no longer at their recorded paths
 	cached   map[string]hashedFile // Record.Hashed from the previous search
-	notes    []string              // warnings for the user
+	warnings []suggest.Message
 }
 
 // findings is the result of searching one ignored path.
@@ -71,11 +70,11 @@ func (f *findings) exhausted() bool {
 }
 
 // listAdopting adds renamed and copied outputs to r.Outputs, and returns the updated project
-// listing.
-func (r *Record) listAdopting(ctx context.Context) (*worktree.Tree, error) {
+// listing with any warnings.
+func (r *Record) listAdopting(ctx context.Context) (_ *worktree.Tree, warnings []suggest.Message, _ error) {
 	tree, err := r.List(ctx)
 	if err != nil || len(r.Origins) == 0 {
-		return tree, err
+		return tree, nil, err
 	}
 	s := r.newSearch(ctx, tree)
 	listed, ignored := s.searchListed(), s.searchIgnored()
@@ -84,11 +83,11 @@ func (r *Record) listAdopting(ctx context.Context) (*worktree.Tree, error) {
 	}
 	if len(ignored) > 0 {
 		if tree, err = r.List(ctx); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		tree.Notes = append(tree.Notes, s.notes...)
+		warnings = s.warnings
 	}
-	return tree, context.Cause(ctx)
+	return tree, warnings, context.Cause(ctx)
 }
 
 func (r *Record) newSearch(ctx context.Context, tree *worktree.Tree) *search {
@@ -172,7 +171,8 @@ func (s *search) searchIgnored() (found []candidate) {
 			continue
 		}
 		if f.own != "" {
-			s.notes = append(s.notes, fmt.Sprintf("%q is sent without your own or edited files, such as %q. "+textfmt.Step+"Send them: %s", name, f.own, SendAdvice(s.tree, f.own)))
+			s.warnings = append(s.warnings, suggest.Textf("%q is sent without your own or edited files, such as %q", name, f.own).
+				With(SendStep("Send them", s.tree, f.own)))
 		}
 		found = append(found, f.matches...)
 		found = append(found, slices.DeleteFunc(f.blanks, func(c candidate) bool { return f.mixed[path.Dir(c.name)] })...)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // sandbox is a project in the working directory.
@@ -65,12 +65,12 @@ func (p sandbox) fetched(names ...string) {
 }
 
 // sends submits a job and checks its files. Those that are not unchanged outputs end with "?".
-func (p sandbox) sends(want string) (tree *worktree.Tree) {
+func (p sandbox) sends(want string) (warnings []suggest.Message) {
 	p.Helper()
 	var got []string
+	out := &Outgoing{Limit: func() int64 { return 1 << 30 }}
 	p.update(func(r *Record) {
-		var err error
-		tree, err = (&Outgoing{Limit: func() int64 { return 1 << 30 }}).List(p.Context(), r)
+		tree, err := out.List(p.Context(), r)
 		p.check(err)
 		r.Commit("bundle", tree)
 		for _, e := range tree.Entries {
@@ -86,7 +86,7 @@ func (p sandbox) sends(want string) (tree *worktree.Tree) {
 	if strings.Join(got, " ") != want {
 		p.Errorf("sent %q, want %q", got, want)
 	}
-	return tree
+	return out.Warnings
 }
 
 func TestRenamedAndCopiedOutputsAreStillOutputs(t *testing.T) {
@@ -209,13 +209,11 @@ func TestAFilledInPlaceholderStaysPrivate(t *testing.T) {
 	p.fetched(strings.Fields(all)...)
 	p.sends(all)
 	p.sh("for f in " + all + "; do put $f KEY=mine; done")
-	notes := p.sends("out/tokenizer.json?").Notes
+	notes := p.sends("out/tokenizer.json?")
 	if len(notes) != 3 {
 		t.Fatalf("got the warnings %q, want three", notes)
 	}
-	_, advice, _ := strings.Cut(notes[0], "Send it: ")
-	advice, _, _ = strings.Cut(advice, textfmt.Step)
-	p.sh(advice)
+	p.sh(notes[0].Steps[1].Command())
 	p.sends(".env? out/tokenizer.json?")
 }
 
@@ -234,7 +232,7 @@ func TestARenamedDirectoryThatIsOnlyPartlySentCausesAWarning(t *testing.T) {
 	p.sh("put out/run/config lr; put out/run/weights 1")
 	p.fetched("out/run/config", "out/run/weights")
 	p.sh("put out/run/config edited; mv out/run out/baseline")
-	if notes := p.sends("out/baseline/weights").Notes; len(notes) != 1 || !strings.Contains(notes[0], "out/baseline/config") {
+	if notes := p.sends("out/baseline/weights"); len(notes) != 1 || !strings.Contains(notes[0].Text, "out/baseline/config") {
 		t.Errorf("got the warnings %q, want one about the edited file", notes)
 	}
 }

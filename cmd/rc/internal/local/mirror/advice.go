@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -10,16 +9,16 @@ import (
 	"strings"
 
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
 // This file suggests .rcignore lines that include an ignored path in uploads.
 
-// SendAdvice returns the shell command that makes later jobs receive an ignored path of a tree. The
-// command names the path's directory, unless that contains source code or is too large to send.
-func SendAdvice(tree *worktree.Tree, name string) string {
-	return AppendCommand(tree.Dir, sendLines(tree, name)...)
+// SendStep returns the step that makes later jobs receive an ignored path of a tree. Its command
+// names the path's directory, unless that contains source code or is too large to send.
+func SendStep(label string, tree *worktree.Tree, name string) suggest.Step {
+	return AppendStep(label, tree.Dir, sendLines(tree, name)...)
 }
 
 // IsLeft reports whether a submission omits a path from its upload. That is true of an ignored
@@ -45,10 +44,10 @@ func IsLeft(tree *worktree.Tree, name string) bool {
 
 // EnvironmentAdvice explains that a local Python environment is not uploaded, and suggests
 // alternatives. environment is its path in the project directory dir.
-func EnvironmentAdvice(dir, environment string) string {
-	return fmt.Sprintf("%q is a local Python environment, so it is not uploaded. ", environment) + textfmt.Steps(
-		"Run plain python, and install your packages with setup or --local-packages",
-		"Or send it anyway: "+AppendCommand(dir, "!"+worktree.Pattern(environment+"/")))
+func EnvironmentAdvice(dir, environment string) suggest.Message {
+	return suggest.Textf("%q is a local Python environment, so it is not uploaded", environment).With(
+		suggest.Advice("Run plain python, and install your packages with setup or --local-packages"),
+		AppendStep("Or send it anyway", dir, "!"+worktree.Pattern(environment+"/")))
 }
 
 // InFetchedDir reports whether a path of the project dir is in a directory such as j-12/ or a-12/.

@@ -24,7 +24,7 @@ func TestOnePastedCommandSendsAnIgnoredPath(t *testing.T) {
 			t.Setenv("SHARED", t.TempDir())
 			p := newSandbox(t)
 			p.sh(c.script)
-			p.sh(SendAdvice(p.list(), c.path))
+			p.sh(SendStep("Send", p.list(), c.path).Command())
 			p.sends(c.want)
 		})
 	}
@@ -34,7 +34,7 @@ func TestAdviceAvoidsADirectoryThatIsTooLarge(t *testing.T) {
 	p := newSandbox(t)
 	p.sh("put data/huge; put data/small/a; put data/small/b")
 	p.check(os.Truncate("data/huge", 3<<30))
-	p.sh(SendAdvice(p.list(), "data/small/a"))
+	p.sh(SendStep("Send", p.list(), "data/small/a").Command())
 	p.sends("data/small/a? data/small/b?")
 }
 
@@ -57,7 +57,7 @@ func TestADatasetThatIsIgnoredFileByFileIsSentWhole(t *testing.T) {
 			if !IsLeft(tree, c.missing) {
 				t.Errorf("%s does not count as ignored", c.missing)
 			}
-			p.sh(SendAdvice(tree, c.missing))
+			p.sh(SendStep("Send", tree, c.missing).Command())
 			if left := p.list().Left; len(left) > 0 {
 				t.Errorf("still not sent: %q", left)
 			}

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"fmt"
 	"io/fs"
 	"maps"
 	"path"
@@ -11,6 +10,7 @@ import (
 
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -59,14 +59,14 @@ func (r *Record) isAwaited(bundle string) bool {
 	return false
 }
 
-// ForceAdvice returns the label and command that put a job's results in place.
-func ForceAdvice(id string) string {
-	return textfmt.Step + "Put them in place: rc fetch " + id + " --force"
+// ForceStep returns the step that puts a job's results in place.
+func ForceStep(id string) suggest.Step {
+	return suggest.RC("Put them in place", "fetch", id, "--force")
 }
 
 // asideWarnings returns a warning for each job whose set-aside results the new job will not see,
 // oldest first. sources is Outgoing.Sources.
-func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings []string) {
+func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings []suggest.Message) {
 	jobs := slices.Collect(maps.Keys(r.Aside))
 	// Also detect set-aside results by their directory, because rc 0.7 does not record Aside and
 	// drops the field when it rewrites the record.
@@ -78,8 +78,8 @@ func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings 
 	slices.SortFunc(jobs, Job.compare)
 	for _, j := range slices.Compact(jobs) {
 		if !r.receivesAside(tree, j, sources) {
-			dir := word(filepath.Join(r.root.Name(), j.ID))
-			warnings = append(warnings, fmt.Sprintf("this job will not see the results in %s/; delete that directory if you do not need them. %s", dir, ForceAdvice(j.ID)))
+			dir := textfmt.ShellWord(argument(filepath.Join(r.root.Name(), j.ID)))
+			warnings = append(warnings, suggest.Textf("this job will not see the results in %s/; delete that directory if you do not need them", dir).With(ForceStep(j.ID)))
 		}
 	}
 	return warnings
@@ -87,14 +87,15 @@ func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings 
 
 // partialWarnings returns a warning for each partial fetch that updated some of a folder's files
 // but left another outdated.
-func (r *Record) partialWarnings(tree *worktree.Tree) (warnings []string) {
+func (r *Record) partialWarnings(tree *worktree.Tree) (warnings []suggest.Message) {
 	for _, j := range slices.SortedFunc(maps.Keys(r.Jobs), Job.compare) {
 		name := r.Jobs[j].Outdated
 		if name == "" || tree.Excludes(name, false) {
 			continue
 		}
 		if output, known := r.Outputs[name]; known && output.Contents == r.Jobs[j].OutdatedContents && !r.lacks(name) {
-			warnings = append(warnings, fmt.Sprintf("only part of %s was fetched, so this job gets an older %s. "+textfmt.Step+"Fetch the rest: rc fetch %[1]s", j.ID, textfmt.Line(name)))
+			warnings = append(warnings, suggest.Textf("only part of %s was fetched, so this job gets an older %s", j.ID, textfmt.Line(name)).
+				With(suggest.RC("Fetch the rest", "fetch", j.ID)))
 		}
 	}
 	return warnings

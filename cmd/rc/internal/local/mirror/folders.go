@@ -11,6 +11,7 @@ import (
 
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -144,11 +145,20 @@ func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
 	if o.sizeAfterFetch(r, tree, behind) > o.Limit() {
 		return o.refuse(r, tree, why+"; after a fetch, the project would exceed the upload limit of "+textfmt.Size(o.Limit()))
 	}
-	var fetches []string
+	var ids []string
 	for _, j := range behind.joined().jobs() {
-		fetches = append(fetches, "rc fetch "+j.ID)
+		ids = append(ids, j.ID)
 	}
-	return o.refuse(r, tree, why, "Fetch it: "+strings.Join(fetches, " && "))
+	return o.refuse(r, tree, why, FetchStep("Fetch it", ids...))
+}
+
+// FetchStep returns a step that fetches jobs in order. ids must not be empty.
+func FetchStep(label string, ids ...string) suggest.Step {
+	var fetches [][]string
+	for _, id := range ids {
+		fetches = append(fetches, []string{"rc", "fetch", id})
+	}
+	return suggest.Sequence(label, fetches...)
 }
 
 // sizeAfterFetch estimates how many bytes the job would have to upload once behind is fetched.
@@ -191,9 +201,9 @@ func (o *Outgoing) warnOfStaleSources(r *Record, tree *worktree.Tree) {
 	for _, f := range needed {
 		for _, name := range slices.Sorted(maps.Keys(f.files)) {
 			if by := f.files[name]; by.SubmittedMS != 0 && !o.delivers(r, name, by) {
-				warning := fmt.Sprintf("this job may not get the newest %s, which %s wrote", textfmt.Line(name), by.ID)
+				warning := suggest.Textf("this job may not get the newest %s, which %s wrote", textfmt.Line(name), by.ID)
 				if from := r.fromFlags(needed, tree); from != "" {
-					warning += ". " + textfmt.Step + "For the newest files, replace --from with: " + from
+					warning = warning.With(suggest.Advice("For the newest files, replace --from with: " + from))
 				}
 				o.Warnings = append(o.Warnings, warning)
 				return
@@ -248,16 +258,19 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 // Refusal is the error for an output folder that cannot be uploaded completely.
 type Refusal struct {
 	Why  string
-	Ways []string // remedies, each a label followed by a command or flags
+	Ways []suggest.Step
 }
 
-func (e *Refusal) Error() string { return e.Why + ". " + textfmt.Steps(e.Ways...) }
+func (e *Refusal) Error() string { return suggest.Text(e.Why).With(e.Ways...).String() }
+
+// NextSteps implements suggest.Stepper.
+func (e *Refusal) NextSteps() []suggest.Step { return e.Ways }
 
 // refuse returns a *Refusal that lists remedies, starting with those in ways. The remedies cover every
 // folder that cannot be uploaded, so that following one does not lead to another refusal.
-func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...string) error {
+func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...suggest.Step) error {
 	awaitsSweep := slices.ContainsFunc(r.unfetched(tree).joined().jobs(), Job.IsArray)
-	var forSweeps []string
+	var forSweeps []suggest.Step
 	if awaitsSweep || !o.fits(tree) {
 		forSweeps = waysWithoutSweeps(tree)
 	}
@@ -272,9 +285,9 @@ func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...st
 	}
 	plan.shrink(o.Limit())
 	writer := slices.MaxFunc(needed.joined().jobs(), Job.compare)
-	ways = append(ways, o.Advisor.ways(plan, writer.ID))
+	ways = append(ways, o.Advisor.ways(plan, writer.ID)...)
 	if from := r.fromFlags(needed, tree); from != "" {
-		ways = append(ways, "Use it in the cluster: "+from)
+		ways = append(ways, suggest.Advice("Use it in the cluster: "+from))
 	}
 	return &Refusal{Why: why, Ways: slices.Concat(ways, forSweeps, r.waysWithout(needed, tree))}
 }
@@ -306,7 +319,7 @@ func (r *Record) fromFlags(needed folders, tree *worktree.Tree) string {
 
 // waysWithout returns two remedies for submitting without the folders: ignoring them and deleting
 // them.
-func (r *Record) waysWithout(needed folders, tree *worktree.Tree) []string {
+func (r *Record) waysWithout(needed folders, tree *worktree.Tree) []suggest.Step {
 	cover := r.coverOf(tree)
 	var patterns, paths []string
 	for _, f := range needed {
@@ -316,12 +329,12 @@ func (r *Record) waysWithout(needed folders, tree *worktree.Tree) []string {
 		}
 		all[markOf(f.name)] = Job{}
 		for _, name := range slices.DeleteFunc(cover(all), r.lacks) {
-			paths = append(paths, word(filepath.Join(tree.Dir, name)))
+			paths = append(paths, argument(filepath.Join(tree.Dir, name)))
 		}
 	}
-	return []string{
-		"Run without it: " + AppendCommand(tree.Dir, patterns...),
-		"This may be the only copy. Delete it: rm -r " + strings.Join(paths, " "),
+	return []suggest.Step{
+		AppendStep("Run without it", tree.Dir, patterns...),
+		suggest.Run("This may be the only copy. Delete it", append([]string{"rm", "-r"}, paths...)...),
 	}
 }
 

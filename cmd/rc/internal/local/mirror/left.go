@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfile"
 	"rcd/internal/text/textfmt"
 )
@@ -121,34 +122,31 @@ func LeftText(all []Left, n int) string {
 	return text.String()
 }
 
-// AppendCommand returns a shell command that appends lines to a project's .rcignore. For a
-// UTF-16 file, which such a command would corrupt, it returns an instruction instead.
-func AppendCommand(dir string, lines ...string) string {
+// AppendStep returns a step that appends lines to a project's .rcignore. For a UTF-16 file, which
+// a shell command would corrupt, the step is only advice.
+func AppendStep(label, dir string, lines ...string) suggest.Step {
 	file := filepath.Join(dir, ".rcignore")
 	data, _ := os.ReadFile(file) // the file may not exist
 	if textfile.IsUTF16(data) {
-		return fmt.Sprintf("open %s in an editor, and add the line %s", word(file), textfmt.Line(strings.Join(lines, " and the line ")))
+		return suggest.Advice(fmt.Sprintf("%s: open %s in an editor, and add the line %s", label, textfmt.ShellWord(argument(file)), strings.Join(lines, " and the line ")))
 	}
 	if len(data) > 0 && data[len(data)-1] != '\n' {
 		lines = append([]string{""}, lines...)
 	}
-	words := []string{"echo"}
+	program := []string{"echo"}
 	if len(lines) > 1 || strings.Contains(lines[0], `\`) {
-		words[0] = `printf '%s\n'`
+		program = []string{"printf", `%s\n`}
 	}
-	for _, line := range lines {
-		words = append(words, textfmt.ShellWord(line))
-	}
-	return strings.Join(append(words, ">>", word(file)), " ")
+	return suggest.Step{Label: label, Args: append(program, lines...), AppendTo: argument(file)}
 }
 
-// word formats an absolute path as a shell argument, making it relative if it is under the working
+// argument formats an absolute path for a command, making it relative if it is under the working
 // directory.
-func word(name string) string {
+func argument(name string) string {
 	here, _ := os.Getwd() // on error, the path stays absolute
 	here, _ = filepath.EvalSymlinks(here)
 	if short, err := filepath.Rel(here, name); err == nil && filepath.IsLocal(short) && short != "." && short[0] != '-' {
 		name = short
 	}
-	return textfmt.ShellWord(filepath.ToSlash(name))
+	return filepath.ToSlash(name)
 }

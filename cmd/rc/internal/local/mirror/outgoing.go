@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -47,7 +48,7 @@ type Outgoing struct {
 	Dated func(*Record, *worktree.Tree) error
 
 	// Select sets the following fields. Warnings and Notes are lines for the user.
-	Warnings []string
+	Warnings []suggest.Message
 	Notes    []string
 	Mirror   model.Mirror
 	// Withheld lists the output directories that an array does not receive, sorted.
@@ -101,12 +102,11 @@ const quickToRead = 512 << 20
 // Select returns the source files and the output folders to upload. The error can be a *Refusal.
 func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error) {
 	r.MountPoints = o.MountPoints
-	tree, err := r.listAdopting(ctx)
+	tree, adopted, err := r.listAdopting(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r.warnOfFilledIn(tree)
-	o.Warnings = append(r.asideWarnings(tree, o.Sources), r.partialWarnings(tree)...)
+	o.Warnings = slices.Concat(adopted, r.filledInWarnings(tree), r.asideWarnings(tree, o.Sources), r.partialWarnings(tree))
 	_, offset := time.Now().Zone()
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
 	if o.Array {

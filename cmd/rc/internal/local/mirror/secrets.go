@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"fmt"
 	"math"
 	"path"
 	"slices"
@@ -9,7 +8,7 @@ import (
 	"unicode"
 
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // A job may create a configuration template that the user then fills in with secrets. This file
@@ -49,12 +48,13 @@ func (r *Record) isFilledIn(name string) bool {
 	return contents != output.Contents
 }
 
-// warnOfFilledIn adds a note to the tree for each output that List has withheld.
-func (r *Record) warnOfFilledIn(tree *worktree.Tree) {
+// filledInWarnings returns a warning for each output that List has withheld.
+func (r *Record) filledInWarnings(tree *worktree.Tree) (warnings []suggest.Message) {
 	for _, name := range tree.Left {
 		if _, known := r.Outputs[name]; known && !tree.Excludes(name, false) && r.isFilledIn(name) {
-			tree.Notes = append(tree.Notes, fmt.Sprintf("%q is no longer sent, because you edited it and it may contain secrets. "+textfmt.Step+"Hide this warning: %s"+textfmt.Step+"Send it: %s",
-				name, AppendCommand(tree.Dir, worktree.Pattern(name)), AppendCommand(tree.Dir, "!"+worktree.Pattern(name))))
+			warnings = append(warnings, suggest.Textf("%q is no longer sent, because you edited it and it may contain secrets", name).
+				With(AppendStep("Hide this warning", tree.Dir, worktree.Pattern(name)), AppendStep("Send it", tree.Dir, "!"+worktree.Pattern(name))))
 		}
 	}
+	return warnings
 }

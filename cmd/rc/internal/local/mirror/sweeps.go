@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 )
 
@@ -69,7 +70,7 @@ func (r *Record) withoutSweeps(tree *worktree.Tree) (*Record, *worktree.Tree) {
 
 // waysWithoutSweeps returns the remedy that excludes the results of all arrays, including future
 // ones, followed by the command that includes one again. It returns nil if the tree has none.
-func waysWithoutSweeps(tree *worktree.Tree) []string {
+func waysWithoutSweeps(tree *worktree.Tree) []suggest.Step {
 	sweeps := sweepsIn(tree)
 	if len(sweeps) == 0 {
 		return nil
@@ -82,8 +83,8 @@ func waysWithoutSweeps(tree *worktree.Tree) []string {
 	newest := slices.MaxFunc(sweeps, func(a, b worktree.Entry) int {
 		return Job{ID: path.Base(a.Path)}.compare(Job{ID: path.Base(b.Path)})
 	})
-	return []string{
-		"Run without the results of sweeps: " + AppendCommand(tree.Dir, slices.Compact(patterns)...),
-		"After that, to send one sweep again, such as " + path.Base(newest.Path) + ": " + AppendCommand(tree.Dir, "!"+worktree.Pattern(newest.Path+"/")),
+	return []suggest.Step{
+		AppendStep("Run without the results of sweeps", tree.Dir, slices.Compact(patterns)...),
+		AppendStep("After that, to send one sweep again, such as "+path.Base(newest.Path), tree.Dir, "!"+worktree.Pattern(newest.Path+"/")),
 	}
 }

@@ -31,8 +31,7 @@ func (p sandbox) refusal(limit int64) (commands []string) {
 			p.Fatalf("got %v, want a refusal", err)
 		}
 		for _, way := range refusal.Ways {
-			_, command, _ := strings.Cut(way, ": ")
-			commands = append(commands, command)
+			commands = append(commands, way.Command())
 		}
 	})
 	return commands

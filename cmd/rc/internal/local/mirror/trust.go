@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"rcd/internal/files/worktree"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // ErrUntrusted indicates a mirror record that may have come from a cloned repository. The record
@@ -22,7 +22,8 @@ func checkTrusted(ctx context.Context, dir string) error {
 	for _, name := range []string{worktree.RecordDir, worktree.RecordFile, worktree.RecordLock} {
 		file := filepath.Join(dir, name)
 		if _, err := os.Readlink(file); err == nil {
-			return fmt.Errorf("%w, because %q is a symbolic link. "+textfmt.Step+"Remove the link: rm %s", ErrUntrusted, name, word(file))
+			return suggest.Wrap(fmt.Errorf("%w, because %q is a symbolic link", ErrUntrusted, name),
+				suggest.Run("Remove the link", "rm", argument(file)))
 		}
 	}
 	file := filepath.Join(dir, worktree.RecordFile)
@@ -36,5 +37,6 @@ func checkTrusted(ctx context.Context, dir string) error {
 	if _, err := os.Lstat(filepath.Join(dir, worktree.RecordDir, ".git")); err == nil {
 		remove = worktree.RecordDir
 	}
-	return fmt.Errorf("%w, because git tracks %q. Use --no-mirror, or delete it: git -C %s rm -f %[2]s", ErrUntrusted, remove, word(dir))
+	return suggest.Wrap(fmt.Errorf("%w, because git tracks %q", ErrUntrusted, remove),
+		suggest.Run("Use --no-mirror, or delete it", "git", "-C", argument(dir), "rm", "-f", remove))
 }

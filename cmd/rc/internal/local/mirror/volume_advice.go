@@ -12,6 +12,7 @@ import (
 
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
@@ -25,9 +26,8 @@ type VolumeHost struct {
 	Local bool   // the host is this machine
 }
 
-// Advisor suggests commands that create volumes. Its methods return text formatted as next steps
-// (see textfmt.Step), or "" if they have no advice. The zero value assumes a single remote host and
-// the default size limit.
+// Advisor suggests commands that create volumes. Its methods return nil if they have no advice. The
+// zero value assumes a single remote host and the default size limit.
 type Advisor struct {
 	// Host chooses the host for the files of a job, or for local files if jobID is "".
 	Host func(jobID string) VolumeHost
@@ -147,12 +147,12 @@ func (p *volumePlan) shrink(limit int64) {
 	}
 }
 
-// command returns one shell command that adds volumes at paths of the project in root.
-func (a Advisor) command(root string, names []string, host VolumeHost, flags func(name string) string) string {
+// addStep returns one step that adds volumes at paths of the project in root.
+func (a Advisor) addStep(label, root string, names []string, host VolumeHost, flags func(name string) []string) suggest.Step {
 	here, _ := os.Getwd() // on error, the command starts with a cd to the project
 	here, _ = filepath.EvalSymlinks(here)
 	worksHere := !a.Elsewhere && (here == root || hasProjectFile(here))
-	var steps []string
+	var commands [][]string
 	for _, name := range names {
 		typed := name
 		if relative, err := filepath.Rel(here, filepath.Join(root, name)); worksHere && err == nil && !path.IsAbs(name) {
@@ -161,16 +161,17 @@ func (a Advisor) command(root string, names []string, host VolumeHost, flags fun
 		if strings.HasPrefix(typed, "-") {
 			typed = "./" + typed
 		}
-		step := "rc volume add " + textfmt.ShellWord(typed) + flags(name)
+		args := append([]string{"rc", "volume", "add", typed}, flags(name)...)
 		if host.Name != "" {
-			step += " --on " + textfmt.ShellWord(host.Name)
+			args = append(args, "--on", host.Name)
 		}
-		steps = append(steps, step)
+		commands = append(commands, args)
 	}
-	if worksHere {
-		return strings.Join(steps, " && ")
+	step := suggest.Sequence(label, commands...)
+	if !worksHere {
+		step.Dir = root
 	}
-	return "(cd " + textfmt.ShellWord(root) + " && " + strings.Join(steps, " && ") + ")"
+	return step
 }
 
 // hasProjectFile reports whether dir, or a parent in the same repository, contains a .rc.yaml.
@@ -191,25 +192,27 @@ func contains(dir, name string) bool {
 	return err == nil
 }
 
-func noFlags(string) string { return "" }
+func noFlags(string) []string { return nil }
 
-// ways formats a plan as labeled commands. rc cannot tell datasets from checkpoints, so it suggests
+func outputsFlag(string) []string { return []string{"--outputs"} }
+
+// ways returns the steps for a plan. rc cannot tell datasets from checkpoints, so it suggests
 // both a plain volume and an output volume, the likelier one first.
-func (a Advisor) ways(p *volumePlan, jobID string) string {
+func (a Advisor) ways(p *volumePlan, jobID string) []suggest.Step {
 	dirs := slices.Sorted(maps.Keys(p.dirs))
 	if len(dirs)+len(p.tree.Volumes) > model.MaxVolumes {
 		p.stuck, dirs = cmp.Or(p.stuck, dirs[0]), nil
 	}
 	if len(dirs) == 0 && p.stuck == "" {
-		return ""
+		return nil
 	}
 	host := a.host(jobID)
-	var ways []string
+	var ways []suggest.Step
 	// Adding a volume again would not help a job that omits it.
 	for _, volume := range p.existing {
 		inside := func(dir string) bool { return bundle.Within(dir, volume) }
 		if slices.ContainsFunc(dirs, inside) {
-			ways = append(ways, fmt.Sprintf("Use the existing volume %q, which new jobs mount unless --volume or a profile omits it", volume))
+			ways = append(ways, suggest.Advice(fmt.Sprintf("Use the existing volume %q, which new jobs mount unless --volume or a profile omits it", volume)))
 			dirs = slices.DeleteFunc(dirs, inside)
 		}
 	}
@@ -217,48 +220,54 @@ func (a Advisor) ways(p *volumePlan, jobID string) string {
 		ways = append(ways, a.directoryWays(p, dirs, host)...)
 	}
 	if p.stuck != "" {
-		verb, example, flag := "move", "data", ""
+		verb, example, flags := "move", "data", noFlags
 		if jobID != "" {
-			verb, example, flag = "write", "checkpoints", " --outputs"
+			verb, example, flags = "write", "checkpoints", outputsFlag
 		}
 		for p.blocked[example] {
 			example += "/large"
 		}
-		command := ", then: " + a.command(p.tree.Dir, []string{example}, host, func(string) string { return flag })
+		label := fmt.Sprintf("A volume needs a directory without code or tracked files, so %s files like %q into %s/", verb, p.stuck, example)
 		if p.tree.InVolume(example) {
-			command = ", which is a volume; see: rc volume list"
+			return append(ways, suggest.RC(label+", which is a volume; see", "volume", "list"))
 		}
-		ways = append(ways, fmt.Sprintf("A volume needs a directory without code or tracked files, so %s files like %q into %s/%s", verb, p.stuck, example, command))
+		step := a.addStep(label+", then", p.tree.Dir, []string{example}, host, flags)
+		step.Incomplete = true
+		ways = append(ways, step)
 	}
-	return textfmt.Steps(ways...)
+	return ways
 }
 
-func (a Advisor) directoryWays(p *volumePlan, dirs []string, host VolumeHost) []string {
+// Labels of the steps that add a volume.
+const (
+	keepData    = "Keep data on the host"
+	readInPlace = "Read it in place on this host"
+)
+
+func (a Advisor) directoryWays(p *volumePlan, dirs []string, host VolumeHost) []suggest.Step {
 	root := p.tree.Dir
 	anyWritten := slices.ContainsFunc(dirs, func(dir string) bool { return p.dirs[dir] })
-	data := "Keep data on the host: " + a.command(root, dirs, host, noFlags)
-	checkpoints := "Keep checkpoints on the host: " + a.command(root, dirs, host, func(dir string) string {
+	data := a.addStep(keepData, root, dirs, host, noFlags)
+	checkpoints := a.addStep("Keep checkpoints on the host", root, dirs, host, func(dir string) []string {
 		if anyWritten && !p.dirs[dir] {
-			return ""
+			return nil
 		}
-		return " --outputs"
+		return outputsFlag(dir)
 	})
 	if anyWritten { // no --dir: the local directory may lack the newest checkpoint
-		return []string{checkpoints, data}
+		return []suggest.Step{checkpoints, data}
 	}
 	if !host.Local {
-		return []string{data, checkpoints}
+		return []suggest.Step{data, checkpoints}
 	}
-	inPlace := a.command(root, dirs, host, func(dir string) string { return readOnlyDir(filepath.Join(root, dir)) })
-	return []string{"Read it in place on this host: " + inPlace, data, checkpoints}
+	inPlace := a.addStep(readInPlace, root, dirs, host, func(dir string) []string { return readOnlyDir(filepath.Join(root, dir)) })
+	return []suggest.Step{inPlace, data, checkpoints}
 }
 
-func readOnlyDir(dir string) string {
-	return " --dir " + textfmt.ShellWord(filepath.ToSlash(dir)) + " --ro"
-}
+func readOnlyDir(dir string) []string { return []string{"--dir", filepath.ToSlash(dir), "--ro"} }
 
 // ForSize suggests volumes for a project that is too large for the cluster to store.
-func (a Advisor) ForSize(tree *worktree.Tree) string {
+func (a Advisor) ForSize(tree *worktree.Tree) []suggest.Step {
 	limit := a.limit()
 	if tree.Bytes <= limit { // a full disk or the user's storage quota caused the rejection
 		limit = max(tree.Bytes/2, worthAVolume)
@@ -273,7 +282,7 @@ const worthAVolume = 16 << 20
 
 // ForResults suggests volumes for large files that a job wrote. Directories in names must end with
 // a slash.
-func (a Advisor) ForResults(tree *worktree.Tree, jobID string, names []string) string {
+func (a Advisor) ForResults(tree *worktree.Tree, jobID string, names []string) []suggest.Step {
 	p := a.newVolumePlan(tree, noOutputs)
 	for _, name := range names {
 		if !tree.InVolume(name) {
@@ -285,11 +294,11 @@ func (a Advisor) ForResults(tree *worktree.Tree, jobID string, names []string) s
 
 // ForIgnored returns how a job can receive an ignored path: through .rcignore if the path's
 // directory fits, and otherwise through a volume. label introduces the command for .rcignore.
-func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
-	send := textfmt.Step + label + ": " + SendAdvice(tree, name)
+func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) []suggest.Step {
+	send := []suggest.Step{SendStep(label, tree, name)}
 	for _, at := range lineage(name) {
-		if ways := a.ForLink(tree, at); ways != "" {
-			return send + ways
+		if ways := a.ForLink(tree, at); ways != nil {
+			return append(send, ways...)
 		}
 	}
 	p := a.newVolumePlan(tree, noOutputs)
@@ -311,37 +320,37 @@ func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
 	if lines == nil {
 		lines = []string{own.Line}
 	}
-	return a.ways(p, "") + textfmt.Step + "Send only this path: " + AppendCommand(tree.Dir, lines...)
+	return append(a.ways(p, ""), AppendStep("Send only this path", tree.Dir, lines...))
 }
 
 // ForLink suggests volumes to replace a symlink to a directory outside the project.
-func (a Advisor) ForLink(tree *worktree.Tree, name string) string {
+func (a Advisor) ForLink(tree *worktree.Tree, name string) []suggest.Step {
 	link := filepath.Join(tree.Dir, name)
 	if _, err := os.Readlink(link); err != nil {
-		return ""
+		return nil
 	}
 	target, _ := filepath.EvalSymlinks(link) // on error, Stat fails below
 	relative, _ := filepath.Rel(tree.Dir, target)
 	if info, err := os.Stat(target); err != nil || !info.IsDir() || filepath.IsLocal(relative) {
-		return ""
+		return nil
 	}
 	return a.ForOutside(tree.Dir, name, target)
 }
 
 // ForOutside suggests volumes that make source available to jobs at mountPoint. source is a local
 // directory outside the project at root.
-func (a Advisor) ForOutside(root, mountPoint, source string) string {
+func (a Advisor) ForOutside(root, mountPoint, source string) []suggest.Step {
 	names, host := []string{mountPoint}, a.host("")
-	label, owner := "Read it from a shared disk: ", VolumeHost{}
+	label, owner := "Read it from a shared disk", VolumeHost{}
 	if host.Local {
-		label, owner = "Read it in place on this host: ", host
+		label, owner = readInPlace, host
 	}
-	mount := a.command(root, names, owner, func(string) string { return readOnlyDir(source) })
-	ways := []string{label + mount, "Keep data on the host: " + a.command(root, names, host, noFlags)}
+	mount := a.addStep(label, root, names, owner, func(string) []string { return readOnlyDir(source) })
+	ways := []suggest.Step{mount, a.addStep(keepData, root, names, host, noFlags)}
 	if !host.Local && isPersonal(root, source) { // a shared disk is unlikely, so suggest it last
 		slices.Reverse(ways)
 	}
-	return textfmt.Steps(ways...)
+	return ways
 }
 
 // isPersonal reports whether a local directory is in the user's home or beside the project at root.
@@ -355,15 +364,15 @@ func isPersonal(root, dir string) bool {
 }
 
 // ForNew suggests a volume for a directory that jobs need to create outside the project at root.
-func (a Advisor) ForNew(root, mountPoint string) string {
-	return textfmt.Step + "Keep data on the host: " + a.command(root, []string{mountPoint}, a.host(""), noFlags)
+func (a Advisor) ForNew(root, mountPoint string) []suggest.Step {
+	return []suggest.Step{a.addStep(keepData, root, []string{mountPoint}, a.host(""), noFlags)}
 }
 
 // ForProject returns advice about project data that requires a volume, because it is too large or
 // is linked from outside the project. left is the result of LeftBehind.
-func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
+func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []suggest.Message) {
 	if tree.Bytes > worthAVolume && tree.Bytes > a.limit() {
-		lines = append(lines, fmt.Sprintf("the files exceed the limit of %s. %s", textfmt.Size(a.limit()), a.ForSize(tree)))
+		lines = append(lines, suggest.Textf("the files exceed the limit of %s", textfmt.Size(a.limit())).With(a.ForSize(tree)...))
 	}
 	p := a.newVolumePlan(tree, noOutputs)
 	// Total the sizes by directory, because a pattern such as *.jpg ignores a dataset file by file.
@@ -372,8 +381,8 @@ func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
 		if isInstallation(tree.Dir, l.Path) || InFetchedDir(tree.Dir, l.Path) {
 			continue
 		}
-		if ways := a.ForLink(tree, l.Path); ways != "" {
-			lines = append(lines, fmt.Sprintf("%q links to a directory outside the project. %s", l.Path, ways))
+		if ways := a.ForLink(tree, l.Path); ways != nil {
+			lines = append(lines, suggest.Textf("%q links to a directory outside the project", l.Path).With(ways...))
 		}
 		if dir := p.dirOf(l.Path); dir != "" {
 			l.Path = dir + "/"
@@ -384,7 +393,7 @@ func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
 		if part := parts[name]; !part.fits(worthAVolume) && !part.fits(a.limit()) {
 			p.dirs, p.stuck = map[string]bool{}, ""
 			p.add(name, false)
-			lines = append(lines, fmt.Sprintf("%q is too large to send with each job. %s", name, a.ways(p, "")))
+			lines = append(lines, suggest.Textf("%q is too large to send with each job", name).With(a.ways(p, "")...))
 		}
 	}
 	return lines[:min(len(lines), model.MaxVolumes)]

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -39,7 +40,7 @@ func (p sandbox) outcome(o Outgoing) string {
 	if err != nil {
 		return err.Error()
 	}
-	return strings.Join(o.Warnings, "\n")
+	return suggest.Join("\n", o.Warnings...).String()
 }
 
 func (p sandbox) postponed(number int64, name string) {
@@ -58,7 +59,7 @@ func TestSizeAdviceNamesEveryDirectoryNeeded(t *testing.T) {
 		p := newSandbox(t)
 		p.sh(big + script)
 		a := Advisor{Limit: smallLimit, Host: func(string) VolumeHost { return VolumeHost{Name: "box"} }}
-		p.mentions(a.ForSize(p.list()), want)
+		p.mentions(suggest.Steps(a.ForSize(p.list())...).String(), want)
 	}
 }
 
@@ -66,18 +67,18 @@ func TestIgnoredDataLeadsToAVolumeFromAnyDirectory(t *testing.T) {
 	p := newSandbox(t)
 	p.sh(big + "big data/x; put data/small/y; mkdir sub; ln -s " + t.TempDir() + " out")
 	tree, a := p.list(), Advisor{Limit: smallLimit}
-	p.mentions(a.ForIgnored(tree, "data/small/y", "Send"), ": rc volume add data   ")
-	p.mentions(a.ForIgnored(tree, "out/x", "Send"), ": rc volume add out --dir /")
+	p.mentions(suggest.Steps(a.ForIgnored(tree, "data/small/y", "Send")...).String(), ": rc volume add data   ")
+	p.mentions(suggest.Steps(a.ForIgnored(tree, "out/x", "Send")...).String(), ": rc volume add out --dir /")
 	if IsLeft(p.list("data/x", "data/small"), "data") {
 		t.Error("a directory of volumes counts as missing")
 	}
 	t.Chdir("sub")
-	p.mentions(a.ForIgnored(tree, "data", "Send"), "(cd ")
+	p.mentions(suggest.Steps(a.ForIgnored(tree, "data", "Send")...).String(), "(cd ")
 	p.sh("put ../.git; put ../.rc.yaml")
 	a.Host = func(string) VolumeHost { return VolumeHost{Local: true} }
-	p.mentions(a.ForIgnored(tree, "data", "Send"), ": rc volume add ../data --dir "+tree.Dir+"/data")
+	p.mentions(suggest.Steps(a.ForIgnored(tree, "data", "Send")...).String(), ": rc volume add ../data --dir "+tree.Dir+"/data")
 	a.Elsewhere = true
-	p.mentions(a.ForIgnored(tree, "data", "Send"), "(cd "+tree.Dir+" && rc volume add data)")
+	p.mentions(suggest.Steps(a.ForIgnored(tree, "data", "Send")...).String(), "(cd "+tree.Dir+" && rc volume add data)")
 }
 
 func TestOneRefusalCoversAllFoldersAndVolumesEndIt(t *testing.T) {

@@ -11,12 +11,15 @@ import (
 	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/cmd/rc/internal/local/venv"
 	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
 // PrivateIndexAdvice accompanies any advice to install local packages by name, if OtherIndex is true.
-const PrivateIndexAdvice = "If a package is private, also give its index with --extra-index-url" + textfmt.Step +
-	"Without it, the job may get a stranger's package of the same name"
+var PrivateIndexAdvice = []suggest.Step{
+	suggest.Advice("If a package is private, also give its index with --extra-index-url"),
+	suggest.Advice("Without it, the job may get a stranger's package of the same name"),
+}
 
 // Submission describes a job, as far as its packages are concerned.
 type Submission struct {
@@ -61,7 +64,7 @@ type PackagePlan struct {
 	LeftOut []LeftOut
 	// Warnings are to be printed at every submission, whether or not the key is on. They are
 	// lowercase, without a prefix or a trailing period.
-	Warnings []string
+	Warnings []suggest.Message
 }
 
 // LocalPackage is a package of the local environment.
@@ -161,7 +164,7 @@ func (s Submission) planFrom(dir string) PackagePlan {
 		g.addRequirements(&plan)
 	}
 	if hasCommands || installs || s.Image != "" {
-		plan.Warnings = slices.Concat(env.Warnings, plan.Warnings)
+		plan.Warnings = slices.Concat(suggest.Texts(env.Warnings), plan.Warnings)
 	}
 	return plan
 }

@@ -11,17 +11,17 @@ import (
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/venv"
 	"rcd/internal/jobenv/packagelist"
-	"rcd/internal/text/textfmt"
+	"rcd/internal/text/suggest"
 )
 
 // This file finds out whether a job can run the code of an editable package.
 
 // imageWarnings names the editable packages that the setup of a container job does not install. The
 // image may have published copies, which the host does not check.
-func (g *packageGraph) imageWarnings() (warnings []string) {
+func (g *packageGraph) imageWarnings() (warnings []suggest.Message) {
 	for _, p := range g.packages {
 		if p.Origin == venv.Editable && !g.provided[p.Name] && !g.importsDirectly(p) && !packagelist.Accepts(g.Setup, p.Name) {
-			warnings = append(warnings, "the job will not have your editable copy of "+p.Name+". "+textfmt.Steps(g.ownCopySteps(p)...))
+			warnings = append(warnings, suggest.Text("the job will not have your editable copy of "+p.Name).With(suggest.AdviceList(g.ownCopySteps(p)...)...))
 		}
 	}
 	return warnings

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/venv"
 	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
 
@@ -94,7 +95,7 @@ func (c *setupContents) projectNames() (names []string) {
 //
 // The warnings name those requests before the job waits in the queue. rc does not refuse the job,
 // because a program such as make may install the user's copy first. list is what the host installs.
-func (g *packageGraph) ownCopies(list packagelist.List, otherIndex bool) (lines packagelist.List, warnings []string) {
+func (g *packageGraph) ownCopies(list packagelist.List, otherIndex bool) (lines packagelist.List, warnings []suggest.Message) {
 	requested := g.requestedByName()
 	for _, p := range g.packages {
 		if g.mayBePublished(p) {
@@ -110,11 +111,11 @@ func (g *packageGraph) ownCopies(list packagelist.List, otherIndex bool) (lines 
 		}
 		mayBeOnIndex := otherIndex && p.Origin == venv.Index
 		if !list.Has(p.Name) && !mayBeOnIndex {
-			reason := "you installed it from another source. "
+			reason := "you installed it from another source"
 			if p.Origin == venv.Legacy {
-				reason = "rc cannot tell where your copy is from. "
+				reason = "rc cannot tell where your copy is from"
 			}
-			warnings = append(warnings, "setup requests "+p.Name+" from a package index, but "+reason+textfmt.Steps(g.ownCopySteps(p)...))
+			warnings = append(warnings, suggest.Textf("setup requests %s from a package index, but %s", p.Name, reason).With(suggest.AdviceList(g.ownCopySteps(p)...)...))
 		}
 	}
 	return lines, warnings

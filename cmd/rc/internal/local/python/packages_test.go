@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"rcd/internal/jobenv/packagelist"
+	"rcd/internal/text/suggest"
 )
 
 const installRequirements = "uv pip install -r requirements.txt"
@@ -259,7 +260,7 @@ func TestAnImageGetsAWarningAboutEditableCode(t *testing.T) {
 		l := newLaptop(t)
 		l.installEditable("six 1", "lib/six")
 		l.Setup, l.Image = setup, "python"
-		if got := strings.Join(PlanPackages(l.Submission).Warnings, "\n"); strings.Contains(got, "pip install -e ./lib/six") != warns {
+		if got := suggest.Join("\n", PlanPackages(l.Submission).Warnings...).String(); strings.Contains(got, "pip install -e ./lib/six") != warns {
 			t.Errorf("%q: got %q", setup, got)
 		}
 	}

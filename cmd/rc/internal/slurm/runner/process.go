@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/cli/term"
 	"rcd/internal/auth/login"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -30,7 +30,7 @@ type Process struct {
 
 // Logf prints one message to stderr. Control characters are escaped.
 func (c *Process) Logf(format string, args ...any) {
-	_, _ = fmt.Fprintf(c.Stderr, "%s: %s\n", c.Name, term.LayOut(c.Stderr, fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprintf(c.Stderr, "%s: %s\n", c.Name, textfmt.Line(fmt.Sprintf(format, args...)))
 }
 
 // Getenv returns a variable of the command, or "".
