@@ -45,8 +45,8 @@ func pause(t *testing.T, d time.Duration) {
 }
 
 // hideInheritedFiles keeps the caller's open files from the measured programs, as systemd does.
-// Otherwise, a descriptor of 128 or more would enlarge each shim's descriptor table in advance, and
-// so hide the time that the kernel needs for that when a job locks a simulated GPU.
+// Otherwise, a high descriptor would enlarge their descriptor tables in advance, and so hide the
+// time that the kernel needs for that.
 func hideInheritedFiles() {
 	const firstAfterStderr = 3
 	if err := unix.CloseRange(firstAfterStderr, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
