@@ -8,7 +8,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/fetch"
-	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/files/edits"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
@@ -83,7 +83,7 @@ func firstPaths(names []string) string {
 		if len(quoted) == shown {
 			return fmt.Sprintf("%s and %d more", strings.Join(quoted, ", "), len(names)-shown)
 		}
-		quoted = append(quoted, files.Quoted(name))
+		quoted = append(quoted, localpath.Quoted(name))
 	}
 	return strings.Join(quoted, ", ")
 }

@@ -19,7 +19,6 @@ import (
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/envfile"
-	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/text/steps"
 	"rcd/internal/text/suggest"
 	"rcd/model"
@@ -471,7 +470,7 @@ func (r *runner) detach(next ...suggest.Step) error {
 
 // runner is a tracker with the stdin, stdout and terminal of rc.
 type runner struct {
-	submit.Tracker
+	*job.Tracker
 	app         *app
 	meter       *meter   // prints the progress of --sync; nil without it
 	notify      []string // names to notify of the job
@@ -543,7 +542,7 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 
 // runner returns a runner for the submitter in as, or that of the configuration.
 func (a *app) runner(c *client.Client, as string) *runner {
-	tracker := submit.New(a.ctx, a.cluster(c), human.FirstOf(as, a.conf.Submitter))
+	tracker := a.cluster(c).Track(a.ctx, human.FirstOf(as, a.conf.Submitter))
 	tracker.VariableFiles = a.variableFiles
 	return &runner{Tracker: tracker, app: a}
 }

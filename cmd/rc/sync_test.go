@@ -24,7 +24,6 @@ import (
 	"rcd/cmd/rc/internal/cp"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mcp"
-	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/auth/login"
 	"rcd/jepsen/rig"
 	"rcd/model"
@@ -117,9 +116,9 @@ func (s *syncRig) write(t *testing.T, script string) {
 }
 
 // submit submits train.sh, and returns the tracker and its messages.
-func (s *syncRig) submit(ctx context.Context, o client.SubmitOptions) (submit.Tracker, string, error) {
+func (s *syncRig) submit(ctx context.Context, o client.SubmitOptions) (*job.Tracker, string, error) {
 	var messages strings.Builder
-	r := submit.New(ctx, job.Cluster{Client: s.client, Config: s.conf, Events: func(e job.Event) { messages.WriteString(e.String() + "\n") }}, "ann@box")
+	r := job.Cluster{Client: s.client, Config: s.conf, Events: func(e job.Event) { messages.WriteString(e.String() + "\n") }}.Track(ctx, "ann@box")
 	r.Files, o.Command = s.dir, []string{"sh", "train.sh"}
 	err := r.Submit(r.Complete(o))
 	return r, messages.String(), err

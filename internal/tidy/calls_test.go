@@ -31,23 +31,6 @@ func TestOnlyProcSignalsByPid(t *testing.T) {
 	}
 }
 
-// An interface that called job.Submit itself could pass other checks than the rest.
-func TestOnlyPackageSubmitSubmitsJobs(t *testing.T) {
-	seen := 0
-	eachCall(t, filepath.Join("cmd", "rc"), func(path, pkg, name string, _ *ast.CallExpr) string {
-		if pkg != "job" || name != "Submit" && name != "RunInside" {
-			return ""
-		}
-		if seen++; filepath.Base(filepath.Dir(path)) == "submit" {
-			return ""
-		}
-		return "chooses the checks of a submission; use submit.New"
-	})
-	if seen == 0 {
-		t.Error("no call was found")
-	}
-}
-
 // Only internal/testing/exe writes programs for tests: one that has just been written may be impossible to run.
 func TestProgramsOfTestsCanBeRun(t *testing.T) {
 	seen := 0

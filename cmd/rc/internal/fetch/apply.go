@@ -9,19 +9,16 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/internal/files/filename"
 )
 
 // This file applies a plan. It is the only code that replaces or removes the user's files, and it only
 // does so if they are still what the planner saw.
-
-// changedError reports a path that no longer matches the input of the plan.
-type changedError struct{ path string }
-
-func (e *changedError) Error() string { return files.Quoted(e.path) + " changed during the fetch" }
 
 // apply executes a plan, replanning as necessary, and returns the final plan.
 //
@@ -29,7 +26,7 @@ func (e *changedError) Error() string { return files.Quoted(e.path) + " changed 
 // system treats two result names as one. apply then preserves that entry and replans the remaining
 // steps.
 func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
-	clear(t.to.dirs) // the cache predates the download and may be stale
+	clear(t.to.Dirs) // the cache predates the download and may be stale
 	t.broken, t.vacated = map[string]bool{}, map[string]bool{}
 	for {
 		// Do not delete a local file that is also a result under another spelling, such as Model.pt
@@ -43,8 +40,8 @@ func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
 			break
 		}
 		// Present the path to the planner as an entry that the job never received.
-		t.input.Local[changed.path] = fetchplan.Entry{Kind: fetchplan.Other}
-		t.input.Sent[changed.path] = false
+		t.input.Local[changed.Path] = fetchplan.Entry{Kind: fetchplan.Other}
+		t.input.Sent[changed.Path] = false
 		plan = t.makePlan()
 	}
 	// Finish children first, because a directory's time is derived from its entries.
@@ -58,7 +55,7 @@ func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
 
 // applySteps executes steps until it finds a path that has changed since it was observed. It
 // continues after other errors, and stores the first in t.failed.
-func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
+func (t *transfer) applySteps(steps []fetchplan.Step) *staging.ChangedError {
 	blocked := map[string]bool{} // folders in which a conflicting entry could not be displaced
 	for _, step := range steps {
 		folder := step.Folder
@@ -80,18 +77,18 @@ func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
 			blocked[folder] = err != nil
 		case fetchplan.Skip:
 		}
-		if changed, ok := errors.AsType[*changedError](err); ok {
+		if changed, ok := errors.AsType[*staging.ChangedError](err); ok {
 			return changed
 		}
 		if err != nil {
 			t.broken[folder] = true
-			err = fmt.Errorf("%s %s: %w", step.Action, files.Quoted(step.Path), err)
-			t.failed = cmp.Or(t.failed, t.cannotWrite(t.to.absolute(step.Path), err))
+			err = fmt.Errorf("%s %s: %w", step.Action, localpath.Quoted(step.Path), err)
+			t.failed = cmp.Or(t.failed, t.cannotWrite(t.to.Absolute(step.Path), err))
 		}
 		// In a volume's plan, later steps rely on a deletion or displacement having freed its path.
 		// If that step failed, make apply plan again.
 		if vacates := step.Action == fetchplan.Delete || step.Action == fetchplan.Displace; err != nil && vacates && t.fromVolume {
-			return &changedError{step.Path}
+			return &staging.ChangedError{Path: step.Path}
 		}
 	}
 	return nil
@@ -102,19 +99,19 @@ func (t *transfer) write(step fetchplan.Step) error {
 	r := t.results[step.Result]
 	if r.Mode.IsDir() {
 		r.at = step.To
-		return t.to.makeDirectories(step.To)
+		return t.to.MakeDirectories(step.To)
 	}
 	if step.Diverted {
 		if err := makeMarked(t.to.root, t.id); err != nil {
 			return err
 		}
 	}
-	if err := t.to.makeDirectories(path.Dir(step.To)); err != nil {
+	if err := t.to.MakeDirectories(path.Dir(step.To)); err != nil {
 		return err
 	}
-	move := t.to.move
+	move := t.to.Move
 	if step.Replaces == fetchplan.OwnVersion && t.hasOnlyGrown(r, step.To) {
-		move, r.appended = t.to.extend, true
+		move, r.appended = t.to.Extend, true
 	}
 	if err := t.verify(step.To, step.Replaces != fetchplan.New); err != nil {
 		return err
@@ -148,7 +145,7 @@ func (t *transfer) hasOnlyGrown(r *result, name string) bool {
 }
 
 // verify checks that name is safe to write: it must either not exist, or be expected and unchanged
-// since it was observed. Otherwise, verify returns a *changedError.
+// since it was observed. Otherwise, verify returns a *staging.ChangedError.
 func (t *transfer) verify(name string, expected bool) error {
 	now, err := t.to.root.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -157,17 +154,17 @@ func (t *transfer) verify(name string, expected bool) error {
 	if err != nil {
 		return err
 	}
-	if !expected || !unchanged(t.observed[name], now) {
-		return &changedError{name}
+	if !expected || !staging.Unchanged(t.observed[name], now) {
+		return &staging.ChangedError{Path: name}
 	}
 	return nil
 }
 
 // noteWritten adds a file that has just been moved to the ledger and the report.
 func (t *transfer) noteWritten(r *result, replaced fetchplan.Reason) {
-	absolute := t.to.absolute(r.at)
+	absolute := t.to.Absolute(r.at)
 	if replaced == fetchplan.Superseded {
-		r.unseen, _, _ = strings.Cut(t.ledger.get(absolute).Submit, ".")
+		r.unseen, _, _ = strings.Cut(t.ledger.Get(absolute).Submit, ".")
 		if !t.input.Job.StartedFrom(mirror.Job{ID: r.unseen}, r.Path) {
 			t.report.unseen = append(t.report.unseen, r)
 		}
@@ -176,7 +173,7 @@ func (t *transfer) noteWritten(r *result, replaced fetchplan.Reason) {
 	if err == nil {
 		t.report.add(r, info)
 	}
-	t.ledger.put(absolute, t.recordOf(r, info, replaced == fetchplan.Identical))
+	t.ledger.Put(absolute, t.recordOf(r, info, replaced == fetchplan.Identical))
 }
 
 // discard moves a file to the trash, or removes a directory if it is empty.
@@ -191,10 +188,10 @@ func (t *transfer) discard(name string) error {
 		}
 		return nil
 	}
-	if !unchanged(t.observed[name], now) || t.ignoresOthers(name) {
+	if !staging.Unchanged(t.observed[name], now) || t.ignoresOthers(name) {
 		return nil
 	}
-	if err := t.moveToBin(&t.report.Trash, trashDir, name); err != nil {
+	if err := t.moveToBin(&t.report.Trash, staging.TrashDir, name); err != nil {
 		return err
 	}
 	t.report.Deleted = append(t.report.Deleted, name)
@@ -203,7 +200,7 @@ func (t *transfer) discard(name string) error {
 }
 
 // discardLeftover is the equivalent of discard for the local copy of a volume. It returns a
-// *changedError if the entry has changed or must be kept.
+// *staging.ChangedError if the entry has changed or must be kept.
 func (t *transfer) discardLeftover(step fetchplan.Step) error {
 	name := step.Path
 	now, err := t.to.root.Lstat(name)
@@ -211,12 +208,12 @@ func (t *transfer) discardLeftover(step fetchplan.Step) error {
 	case err != nil: // it is already gone
 	case now.IsDir():
 		if t.removeDirectory(name) != nil {
-			return &changedError{name}
+			return &staging.ChangedError{Path: name}
 		}
-	case !unchanged(t.observed[name], now) || t.ignoresOthers(name):
-		return &changedError{name}
+	case !staging.Unchanged(t.observed[name], now) || t.ignoresOthers(name):
+		return &staging.ChangedError{Path: name}
 	default:
-		if err := t.moveToBin(&t.report.Trash, trashDir, name); err != nil {
+		if err := t.moveToBin(&t.report.Trash, staging.TrashDir, name); err != nil {
 			return err
 		}
 		if step.Reason == fetchplan.DeletedByJob {
@@ -239,7 +236,7 @@ func (t *transfer) removeDirectory(dir string) error {
 		return fs.ErrExist
 	}
 	for _, e := range entries {
-		if err := t.moveToBin(&t.report.Trash, trashDir, path.Join(dir, e.Name())); err != nil {
+		if err := t.moveToBin(&t.report.Trash, staging.TrashDir, path.Join(dir, e.Name())); err != nil {
 			return err
 		}
 	}
@@ -258,7 +255,7 @@ func (t *transfer) withoutMetadata(dir string, entries []fs.DirEntry) []fs.DirEn
 		}
 		_, transferred := t.input.Outputs[name]
 		if t.fromVolume {
-			transferred = t.ledger.get(t.to.absolute(name)) != record{}
+			transferred = t.ledger.Get(t.to.Absolute(name)) != ledger.Record{}
 		}
 		return !transferred || filename.IsFinderSettings(name)
 	})
@@ -266,7 +263,7 @@ func (t *transfer) withoutMetadata(dir string, entries []fs.DirEntry) []fs.DirEn
 
 // displace moves a conflicting local entry to .rc/displaced.
 func (t *transfer) displace(name string) error {
-	if err := t.moveToBin(&t.report.DisplacedTo, displacedDir, name); err != nil {
+	if err := t.moveToBin(&t.report.DisplacedTo, staging.DisplacedDir, name); err != nil {
 		return err
 	}
 	t.report.Displaced = append(t.report.Displaced, name)
@@ -280,30 +277,10 @@ func (t *transfer) forget(name string) {
 	if t.fromVolume {
 		// If the ledger record remained, a later fetch would conclude that the user deleted the
 		// file, and would not download it again.
-		t.ledger.put(t.to.absolute(name), record{})
+		t.ledger.Put(t.to.Absolute(name), ledger.Record{})
 	} else {
 		t.record.Remove(name)
 	}
 	delete(t.input.Local, name)
-	delete(t.to.dirs, name)
-}
-
-// makeDirectories creates a directory and its parents. It never follows a link.
-func (d *destination) makeDirectories(name string) error {
-	if name == "." || d.dirs[name] {
-		return nil
-	}
-	if err := d.makeDirectories(path.Dir(name)); err != nil {
-		return err
-	}
-	err := d.root.Mkdir(name, 0o777)
-	if err == nil {
-		d.created[name] = true
-	} else if info, statErr := d.root.Lstat(name); statErr != nil {
-		return err
-	} else if !info.IsDir() {
-		return &changedError{name}
-	}
-	d.dirs[name] = true
-	return nil
+	delete(t.to.Dirs, name)
 }

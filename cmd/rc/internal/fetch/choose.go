@@ -176,7 +176,7 @@ func (t *transfer) find(r *result, name string, accepts copyFilter) string {
 	for n := fetchplan.FirstCandidate(name); ; n++ {
 		local := path.Join(parent, fetchplan.Candidate(path.Base(name), r.JobID, n))
 		// parent contains no symlinks, so os.Lstat is safe. root.Lstat would reopen parent.
-		info, err := os.Lstat(t.to.absolute(local))
+		info, err := os.Lstat(t.to.Absolute(local))
 		if err == nil && t.to.resembles(local, info, r) && accepts(r, local) {
 			return local
 		}
@@ -185,7 +185,7 @@ func (t *transfer) find(r *result, name string, accepts copyFilter) string {
 		}
 		// An unused name normally ends the search. However, database journals and ignore files may
 		// have been saved under a later alternative.
-		if err != nil && !t.to.exists(fetchplan.DatabaseOf(local)) && !fetchplan.IsGitignore(local) {
+		if err != nil && !t.to.Exists(fetchplan.DatabaseOf(local)) && !fetchplan.IsGitignore(local) {
 			return ""
 		}
 	}
@@ -194,7 +194,7 @@ func (t *transfer) find(r *result, name string, accepts copyFilter) string {
 // findDirectory returns the existing local directory that corresponds to a result directory,
 // possibly under an alternative name. It returns "" if there is none.
 func (d *destination) findDirectory(name, jobID string) string {
-	if name == "." || d.dirs[name] {
+	if name == "." || d.Dirs[name] {
 		return name
 	}
 	parent := d.findDirectory(path.Dir(name), jobID)
@@ -208,7 +208,7 @@ func (d *destination) findDirectory(name, jobID string) string {
 			return ""
 		}
 		if info.IsDir() {
-			d.dirs[local] = true
+			d.Dirs[local] = true
 			return local
 		}
 	}
@@ -225,5 +225,5 @@ func (d *destination) resembles(local string, info fs.FileInfo, r *result) bool 
 		return false
 	}
 	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
-	return same || d.ledger.get(d.absolute(local)).Stamps == stampsOf(r, info)
+	return same || d.ledger.Get(d.Absolute(local)).Stamps == stampsOf(r, info)
 }

@@ -2,44 +2,37 @@ package fetch
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"os"
-	"path"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
-	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/internal/files/bundle/resultfs"
 	"rcd/internal/files/worktree"
 )
 
 // destination is the local directory of a fetch.
 type destination struct {
+	*staging.Target
 	root *os.Root // opened with an absolute path
-	// submit identifies the job or array across clusters. submitted is the submission time on the
-	// local clock, or zero if the job was submitted from another machine.
-	submit    string
+	// submitted is the submission time on the local clock, or zero if the job was submitted from
+	// another machine.
 	submitted time.Time
 	sent      func() *resultfs.Results // returns the job's uploaded files, or nil if unavailable
-	ledger    *ledger
+	ledger    *ledger.Ledger
 
 	tree        func() (*worktree.Tree, error) // worktree.List, cached
 	ruleSources func() ([]fs.FileInfo, error)  // Tree.RuleSources, cached
 	isLogin     func(absolute string) bool     // see worktree.LoginMatcher
-
-	dirs    map[string]bool     // local paths that are known to be real directories
-	created map[string]bool     // the directories that this fetch created
-	read    map[string]readFile // hash cache, by local path
 }
 
-// newDestination returns a destination for root. The caller fills in submit, submitted and sent.
-func newDestination(ctx context.Context, root *os.Root, ledger *ledger, mountPoints ...string) *destination {
-	d := &destination{root: root, ledger: ledger, dirs: map[string]bool{}, created: map[string]bool{}, read: map[string]readFile{}}
+// newDestination returns a destination for root. The caller fills in Submit, submitted and sent.
+func newDestination(ctx context.Context, root *os.Root, l *ledger.Ledger, mountPoints ...string) *destination {
+	d := &destination{Target: staging.NewTarget(root), root: root, ledger: l}
 	ctx = context.WithoutCancel(ctx) // a canceled listing would leave a folder half replaced
 	d.tree = sync.OnceValues(func() (*worktree.Tree, error) { return worktree.ListExcept(ctx, root.Name(), nil, mountPoints) })
 	d.ruleSources = sync.OnceValues(func() ([]fs.FileInfo, error) {
@@ -53,71 +46,14 @@ func newDestination(ctx context.Context, root *os.Root, ledger *ledger, mountPoi
 	return d
 }
 
-func (d *destination) exists(local string) bool {
-	_, err := d.root.Lstat(local)
-	return err == nil
-}
-
-// isMissing reports whether local is known not to exist. Unlike !exists, it returns false after an
-// I/O error, so use it where a wrong answer would delete or overwrite a file.
-func (d *destination) isMissing(local string) bool {
-	_, err := d.root.Lstat(local)
-	return meansMissing(err)
-}
-
-// meansMissing reports whether an error proves that a path does not exist.
-func meansMissing(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
-}
-
-// obstacleTo returns the outermost link or file among dir and its parents, or "" if there is none.
-func (d *destination) obstacleTo(dir string) (found string) {
-	for name := dir; name != path.Dir(name); name = path.Dir(name) {
-		if info, err := d.root.Lstat(name); err == nil && !info.IsDir() {
-			found = name
-		}
-	}
-	return found
-}
-
 func stampsOf(r *result, local fs.FileInfo) string {
 	return fmt.Sprint(r.Bytes, r.Modified.UnixNano(), r.Mode, local.ModTime().UnixNano(), local.Mode())
-}
-
-func (d *destination) absolute(local string) string {
-	return filepath.Join(d.root.Name(), filepath.FromSlash(local))
 }
 
 // sameUse reports whether two modes agree on the owner's execute bit, which may be all that a job
 // changed. It is always true on Windows.
 func sameUse(local, result fs.FileMode) bool {
 	return filepath.Separator != '/' || local&0o100 == result&0o100
-}
-
-// readFile is a cache entry for contentsOf.
-type readFile struct {
-	info     fs.FileInfo
-	contents string
-}
-
-func unchanged(before, now fs.FileInfo) bool {
-	return os.SameFile(before, now) && before.Size() == now.Size() && before.ModTime().Equal(now.ModTime())
-}
-
-// contentsOf calls mirror.ContentsOf, and caches the hash of a large file until the file changes.
-func (d *destination) contentsOf(name string) (string, error) {
-	info, err := d.root.Lstat(name)
-	if err != nil {
-		return "", err
-	}
-	if last, known := d.read[name]; known && unchanged(last.info, info) {
-		return last.contents, nil
-	}
-	contents, err := mirror.ContentsOf(d.root, name, math.MaxInt64)
-	if err == nil && info.Size() > smallFile {
-		d.read[name] = readFile{info, contents}
-	}
-	return contents, err
 }
 
 // matchesUpload reports whether a local file or link equals the one in the job's upload.
@@ -139,4 +75,30 @@ func (d *destination) matchesUpload(name string) bool {
 	defer func() { _ = f.Close() }()
 	equal, _ := sent.Equal(name, f, info.Size()) // an error counts as a mismatch
 	return equal
+}
+
+// finishDirectory applies the job's permissions to a directory that this fetch created. It takes
+// the modification time from the newest entry, so that ls -t orders checkpoints as the job wrote
+// them.
+func (d *destination) finishDirectory(r *result) {
+	local := r.at
+	info, err := d.root.Lstat(local)
+	if err != nil || !d.Created[local] {
+		return
+	}
+	// Keep the directory writable for later fetches.
+	_ = d.root.Chmod(local, info.Mode()&fs.ModeSetgid|r.Mode.Perm()|0o700)
+	dir, err := d.root.Open(local)
+	if err != nil {
+		return
+	}
+	defer func() { _ = dir.Close() }()
+	entries, _ := dir.Readdir(-1)
+	var newest time.Time
+	for _, e := range entries {
+		if e.ModTime().After(newest) {
+			newest = e.ModTime()
+		}
+	}
+	_ = d.root.Chtimes(local, time.Time{}, newest) // the zero time changes nothing
 }

@@ -13,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/filecopy"
 	"rcd/internal/disk/durable"
 	"rcd/internal/files/bundle"
@@ -92,7 +93,7 @@ func pullDirectory(ctx context.Context, owner *client.Client, dir wire.Unfetched
 		return err
 	case len(existing.kept) > 0:
 		return fmt.Errorf("kept %s in %s with other contents than the job's, such as %s; fetch in another directory, or remove your version",
-			textfmt.Count(len(existing.kept), "file"), name, files.Quoted(slices.Min(existing.kept)))
+			textfmt.Count(len(existing.kept), "file"), name, localpath.Quoted(slices.Min(existing.kept)))
 	case copied.Unread > 0, report.Missing > 0:
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "some files could not be copied"}
 	case !files.CountsAsFetch():

@@ -16,6 +16,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/bundle/resultfs"
 	"rcd/internal/text/suggest"
@@ -104,7 +105,7 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 	root, err := os.OpenRoot(r.dir)
 	must(r.t, err)
 	defer func() { must(r.t, root.Close()) }()
-	f := &Fetcher{id: r.job.ID, job: &r.job, origin: job.Place{Dir: r.dir, Mirror: !r.plain}, ledger: newLedger()}
+	f := &Fetcher{id: r.job.ID, job: &r.job, origin: job.Place{Dir: r.dir, Mirror: !r.plain}, ledger: ledger.New()}
 	t := &transfer{Fetcher: f, report: &Report{}, ended: true, succeeded: !r.failed, lost: r.lost, listsAll: true, deleted: r.deleted}
 	for _, name := range slices.Sorted(maps.Keys(r.wrote)) {
 		if dir := path.Dir(name); dir != "." && !slices.ContainsFunc(t.results, func(r *result) bool { return r.name == dir }) {
@@ -114,10 +115,10 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 		t.add(files.File{JobID: f.id, Path: name, Bytes: int64(len(r.wrote[name])), Modified: r.job.SubmittedAt, Target: target}, true)
 	}
 	t.to = newDestination(r.t.Context(), root, f.ledger)
-	t.to.submit, t.to.sent = f.id, func() *resultfs.Results { return nil }
+	t.to.Submit, t.to.sent = f.id, func() *resultfs.Results { return nil }
 	t.copy = func(_ context.Context, wanted []*result) {
 		for _, each := range wanted {
-			staged := t.stage.of(f.id, each.Path)
+			staged := t.stage.Of(f.id, each.Path)
 			if each.Target == "" {
 				r.write(staged, r.wrote[each.Path])
 				must(r.t, root.Chtimes(staged, time.Time{}, r.job.SubmittedAt))

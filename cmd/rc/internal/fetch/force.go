@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
@@ -82,7 +83,7 @@ func (t *transfer) listForced(listCluster func() error) error {
 				return err
 			}
 			warnings = append(warnings, suggest.Textf("the job's version of %s is no longer here or in the cluster",
-				andMore(files.Quoted(missing[0]), len(missing))))
+				andMore(localpath.Quoted(missing[0]), len(missing))))
 		}
 		t.fromRecord, t.ended = true, true
 		t.listsAll = false // the results that are already in place are not listed

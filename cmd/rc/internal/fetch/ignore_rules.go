@@ -26,13 +26,13 @@ func (d *destination) weakensGitignore(staged, local string) bool {
 	if path.Base(local) != gitignore {
 		return fetchplan.IsGitignore(local)
 	}
-	present, err := d.contentsOf(local)
-	if arrived, _ := d.contentsOf(staged); err == nil && arrived == present {
+	present, err := d.ContentsOf(local)
+	if arrived, _ := d.ContentsOf(staged); err == nil && arrived == present {
 		return false
 	}
 	var before []string
 	after, ok := d.readPatterns(staged)
-	if ok && d.exists(local) {
+	if ok && d.Exists(local) {
 		before, ok = d.readPatterns(local)
 	}
 	onlyAppends := ok && len(after) >= len(before) && slices.Equal(after[:len(before)], before)
@@ -69,7 +69,7 @@ func (d *destination) readPatterns(name string) (lines []string, ok bool) {
 // suppliesRules reports whether an existing file provides ignore rules under another name, such as
 // a .dockerignore to which .rcignore links. The first call lists the project.
 func (d *destination) suppliesRules(local string) bool {
-	info, err := os.Stat(d.absolute(local))
+	info, err := os.Stat(d.Absolute(local))
 	if err != nil {
 		return false
 	}
@@ -83,6 +83,6 @@ func (t *transfer) ignoresOthers(name string) bool {
 	if !fetchplan.IsGitignore(name) {
 		return false
 	}
-	entries, err := os.ReadDir(t.to.absolute(path.Dir(name)))
+	entries, err := os.ReadDir(t.to.Absolute(path.Dir(name)))
 	return err != nil || len(t.withoutMetadata(path.Dir(name), entries)) > 1
 }

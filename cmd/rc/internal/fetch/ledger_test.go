@@ -4,10 +4,26 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/staging"
+	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
 )
+
+// ledgerCache returns the directory that has the records of files outside any checkout.
+func ledgerCache(t *testing.T) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	must(t, err)
+	return filepath.Join(cache, "rc", "fetched")
+}
+
+// cachedRecords returns the file in ledgerCache for the files in dir.
+func cachedRecords(t *testing.T, dir string) string {
+	t.Helper()
+	return filepath.Join(ledgerCache(t), bundle.SumOf([]byte(dir + string(filepath.Separator))).String()[:32])
+}
 
 // mark gives the project a checkout ID.
 func (v *outputVolume) mark() {
@@ -22,7 +38,7 @@ func (v *outputVolume) renameAndClearCache() {
 	v.t.Helper()
 	must(v.t, os.Rename(v.dir, v.dir+"-renamed"))
 	v.dir += "-renamed"
-	must(v.t, os.RemoveAll(newLedger().cache))
+	must(v.t, os.RemoveAll(ledgerCache(v.t)))
 }
 
 func TestFetchRecordsFollowTheCheckout(t *testing.T) {
@@ -35,7 +51,7 @@ func TestFetchRecordsFollowTheCheckout(t *testing.T) {
 		v.fetch() // without a checkout ID, the records go to the cache, as in rc 0.9
 		v.mark()
 		for _, name := range []string{"out/metrics", "out/run/loss"} {
-			newLedger().get(filepath.Join(v.dir, name))
+			ledger.New().Get(filepath.Join(v.dir, name))
 		}
 		v.renameAndClearCache()
 		v.set("22", "out/metrics", "out/run/loss")
@@ -74,7 +90,7 @@ func TestTheNewerOfTwoRecordsWins(t *testing.T) {
 	v := newOutputVolume(t)
 	v.set("1", "out/metrics")
 	v.fetch()
-	cached := newLedger().files(filepath.Join(v.dir, "out") + string(filepath.Separator))[0]
+	cached := cachedRecords(t, filepath.Join(v.dir, "out"))
 	stale, err := os.ReadFile(cached)
 	must(t, err)
 	v.mark()
@@ -91,7 +107,7 @@ func TestClearedFilesStayAfterARenameAndAClearedCache(t *testing.T) {
 	v.mark()
 	v.set("1", "out/cleared", "out/deleted")
 	v.fetch()
-	must(t, KeepLocalCopies(v.volume.Dir, "cleared"))
+	must(t, ledger.KeepLocalCopies(v.volume.Dir, "cleared"))
 	clear(v.listed)
 	v.renameAndClearCache()
 	v.fetch()
@@ -99,7 +115,7 @@ func TestClearedFilesStayAfterARenameAndAClearedCache(t *testing.T) {
 }
 
 func TestFetchRecordsCannotBeForgedOrRedirected(t *testing.T) {
-	if refusal(worktree.FetchRecordDir+"/record") == "" {
+	if staging.Refusal(worktree.FetchRecordDir+"/record") == "" {
 		t.Error("a job can write fetch records")
 	}
 	v := newOutputVolume(t)
@@ -113,22 +129,5 @@ func TestFetchRecordsCannotBeForgedOrRedirected(t *testing.T) {
 	v.wantIn("out", "metrics=22")
 	if written, _ := os.ReadDir(elsewhere); len(written) > 0 {
 		t.Error("records were written through a link")
-	}
-}
-
-func TestOldRecordsInTheCacheExpireOnceADay(t *testing.T) {
-	l := ledgerFiles{cache: t.TempDir()}
-	old := filepath.Join(l.cache, "old")
-	expires := func() bool {
-		must(t, os.WriteFile(old, nil, 0o600))
-		must(t, os.Chtimes(old, time.Time{}, time.Now().Add(-cacheRetention-time.Hour)))
-		l.expireCache()
-		_, err := os.Stat(old)
-		return err != nil
-	}
-	first, second := expires(), expires()
-	must(t, os.Chtimes(filepath.Join(l.cache, expiredMark), time.Time{}, time.Now().Add(-25*time.Hour)))
-	if nextDay, afterThat := expires(), expires(); !first || second || !nextDay || afterThat {
-		t.Errorf("expired: %t, %t, and on the next day %t, %t; want only the first time on each day", first, second, nextDay, afterThat)
 	}
 }

@@ -3,6 +3,8 @@ package fetch
 import (
 	"os"
 	"path/filepath"
+
+	"rcd/cmd/rc/internal/local/ledger"
 )
 
 // A host may evict a fetched member while the rest of its array still runs. The ledger remembers
@@ -17,10 +19,10 @@ func (t *transfer) recordMembers() {
 		finished := m.FinishedAt != nil
 		t.complete[m.JobID] = finished
 		if finished && len(t.Paths) == 0 && !t.Saved {
-			t.ledger.put(t.memberDir(m.JobID), record{Submit: t.submitID()})
+			t.ledger.Put(t.memberDir(m.JobID), ledger.Record{Submit: t.submitID()})
 		}
 	}
-	t.ledger.save()
+	t.ledger.Save()
 }
 
 // fetchedMembers returns the members that were fetched completely, and whose directories still exist.
@@ -30,7 +32,7 @@ func (t *transfer) fetchedMembers() map[string]bool {
 		dir := t.memberDir(m.JobID)
 		_, err := os.Lstat(dir)
 		present := err == nil || t.job.Volumes.HasOutputs() // a member that writes only to a volume has no directory
-		if present && t.ledger.get(dir).Submit == t.submitID() {
+		if present && t.ledger.Get(dir).Submit == t.submitID() {
 			fetched[m.JobID] = true
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/codec"
 	"rcd/internal/files/bundle"
@@ -58,7 +60,7 @@ func newPagedArray(t *testing.T) *pagedArray {
 	owner, err := client.New(client.Options{Controllers: []string{server.URL}, Token: "secret", Submitter: "ann"})
 	must(t, err)
 	t.Cleanup(owner.Close)
-	a.Fetcher = &Fetcher{id: "a-1", job: &wire.Job{ID: "j-1"}, owner: owner, ledger: newLedger(), complete: map[string]bool{}}
+	a.Fetcher = &Fetcher{id: "a-1", job: &wire.Job{ID: "j-1"}, owner: owner, ledger: ledger.New(), complete: map[string]bool{}}
 	a.Options = Options{Here: t.TempDir(), Progress: func(filecopy.Progress) {}, Note: func(string) {}}
 	return a
 }
@@ -151,7 +153,7 @@ func TestAPostponedMemberDoesNotCountAsFetched(t *testing.T) {
 
 func TestAFileThatCannotBeStagedFailsTheFetch(t *testing.T) {
 	a := newPagedArray(t)
-	blocked := a.local((&stage{name: ".a-1" + partSuffix}).ofPaged(&result{name: "j-2/plot"}))
+	blocked := a.local(pagedPath(".a-1"+staging.PartSuffix, &result{name: "j-2/plot"}))
 	a.Progress = func(filecopy.Progress) { _ = os.WriteFile(blocked, []byte("cut"), 0o600) } // before plot arrives
 	a.fetch(false, "j-1")
 	if got, err := os.ReadFile(a.local("j-2/plot")); err == nil {
@@ -165,11 +167,11 @@ func TestAFileThatWasCutOffInTheStageIsDownloadedAgain(t *testing.T) {
 	a := newPagedArray(t)
 	a.withheld = "j-2/plot"
 	a.fetch(false, "j-1")
-	staged := a.local((&stage{name: ".a-1" + partSuffix}).ofPaged(&result{name: a.withheld}))
+	staged := a.local(pagedPath(".a-1"+staging.PartSuffix, &result{name: a.withheld}))
 	must(t, os.MkdirAll(filepath.Dir(staged), 0o700))
 	must(t, os.WriteFile(staged, []byte("j"), 0o600))
 	final := a.submitID() + ` "j-2/plot"`
-	must(t, os.WriteFile(a.local(path.Join(".a-1"+partSuffix, finalList)), []byte(final), 0o600))
+	must(t, os.WriteFile(a.local(path.Join(".a-1"+staging.PartSuffix, finalList)), []byte(final), 0o600))
 	a.withheld = ""
 	a.fetch(true, "j-1", "j-2")
 }

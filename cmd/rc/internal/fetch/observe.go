@@ -8,8 +8,8 @@ import (
 	"path"
 	"slices"
 
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/worktree"
 )
@@ -27,34 +27,34 @@ func (t *transfer) collect(ctx context.Context) {
 			t.collectAside(r)
 		case r.state != fetchplan.Missing:
 		case r.Target != "":
-			t.collectLink(r, t.stage.of("", fmt.Sprint("link-", i)))
+			t.collectLink(r, t.stage.Of("", fmt.Sprint("link-", i)))
 		case r.paged:
-			r.state, r.at = fetchplan.Staged, t.stage.ofPaged(r)
+			r.state, r.at = fetchplan.Staged, pagedPath(t.stage.Name, r)
 			t.confirm(r)
 		default:
-			t.collectStaged(r, t.stage.of(r.JobID, r.Path))
+			t.collectStaged(r, t.stage.Of(r.JobID, r.Path))
 			t.confirm(r)
 		}
 	}
 }
 
 func (t *transfer) collectStaged(r *result, staged string) {
-	contents, err := t.to.contentsOf(staged)
+	contents, err := t.to.ContentsOf(staged)
 	if err == nil {
 		r.state, r.at, r.contents = fetchplan.Staged, staged, contents
 	} else if !errors.Is(err, fs.ErrNotExist) { // the download reports missing files
-		t.note(fmt.Sprintf("cannot read %s: %v", files.Quoted(r.name), err))
+		t.note(fmt.Sprintf("cannot read %s: %v", localpath.Quoted(r.name), err))
 	}
 }
 
 // collectAside sets the hash of a set-aside result. It uses the ledger's hash if possible, so that
 // --watch does not reread a checkpoint in every round.
 func (t *transfer) collectAside(r *result) {
-	last := t.ledger.get(t.to.absolute(r.at))
+	last := t.ledger.Get(t.to.Absolute(r.at))
 	info, err := t.to.root.Lstat(r.at)
 	if err == nil && last.Stamps == stampsOf(r, info) {
 		r.contents = last.Contents
-	} else if r.contents, err = t.to.contentsOf(r.at); err != nil {
+	} else if r.contents, err = t.to.ContentsOf(r.at); err != nil {
 		r.state = fetchplan.Missing
 	}
 }
@@ -67,7 +67,7 @@ func (t *transfer) collectLink(r *result, staged string) {
 		r.state = fetchplan.Unrequested
 		t.report.refuse(r.File, "this disk or account cannot create links")
 	default:
-		t.note(fmt.Sprintf("cannot create the link %s: %v", files.Quoted(r.name), errors.Unwrap(err)))
+		t.note(fmt.Sprintf("cannot create the link %s: %v", localpath.Quoted(r.name), errors.Unwrap(err)))
 	}
 }
 
@@ -161,13 +161,13 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	if parent := path.Dir(name); parent == "." || t.observe(parent).Kind == fetchplan.Dir {
 		entry, t.observed[name] = t.to.inspect(name)
 	}
-	entry.Login = t.to.isLogin(t.to.absolute(name))
+	entry.Login = t.to.isLogin(t.to.Absolute(name))
 	entry.Backup = t.isBackup(name, entry.Size)
 	t.input.Sent[name] = false
 	if entry.Contents != "" {
-		last := t.ledger.get(t.to.absolute(name))
+		last := t.ledger.Get(t.to.Absolute(name))
 		// Jobs share a volume, so it may replace a version that was fetched from any earlier job.
-		sameJob := last.Submit == t.to.submit || t.fromVolume
+		sameJob := last.Submit == t.to.Submit || t.fromVolume
 		t.input.Fetched[name] = fetchplan.Download{Contents: last.Contents, SameJob: sameJob, BeforeSubmit: last.At.Before(t.to.submitted)}
 		if t.Force && !t.fromVolume {
 			t.input.Recipients[name] = t.record.RecipientsOf(name, entry.Contents)
@@ -195,7 +195,7 @@ func (d *destination) inspect(name string) (fetchplan.Entry, fs.FileInfo) {
 	if info.IsDir() {
 		return fetchplan.Entry{Kind: fetchplan.Dir}, info
 	}
-	contents, err := d.contentsOf(name)
+	contents, err := d.ContentsOf(name)
 	if err != nil {
 		return fetchplan.Entry{Kind: fetchplan.Other}, info
 	}
@@ -209,9 +209,9 @@ func (d *destination) inspect(name string) (fetchplan.Entry, fs.FileInfo) {
 // or uploaded to its volume.
 func (t *transfer) wasSent(name, contents string) bool {
 	if t.fromVolume {
-		return t.ledger.get(t.to.absolute(name)).Uploaded.matches(t.observed[name], contents)
+		return t.ledger.Get(t.to.Absolute(name)).Uploaded.Matches(t.observed[name], contents)
 	}
-	if t.attempt != nil && contents != "" && t.ledger.get(pushedKey(t.attempt, t.to.absolute(name))).Contents == contents {
+	if t.attempt != nil && contents != "" && t.ledger.Get(pushedKey(t.attempt, t.to.Absolute(name))).Contents == contents {
 		return true
 	}
 	recorded := t.record != nil && t.record.WasGiven(t.bundleID(), name, contents)

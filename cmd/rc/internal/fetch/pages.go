@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle"
 	"rcd/internal/net/progress"
@@ -22,9 +23,10 @@ const (
 	maxResent = 1 << 20
 )
 
-// ofPaged returns the staging path of a result that arrives in a page, relative to the destination.
-func (s *stage) ofPaged(r *result) string {
-	return path.Join(s.name, pagedDir, bundle.SumOf([]byte(r.name)).String()[:32])
+// pagedPath returns the staging path of a result that arrives in a page. Like stage, the path of the
+// staging directory, it is relative to the destination.
+func pagedPath(stage string, r *result) string {
+	return path.Join(stage, pagedDir, bundle.SumOf([]byte(r.name)).String()[:32])
 }
 
 // pullPages stages the wanted results that pages can deliver, and sets paged and contents in each.
@@ -34,7 +36,7 @@ func (t *transfer) pullPages(ctx context.Context, wanted []*result) error {
 	for _, r := range wanted {
 		switch {
 		case r.Target != "":
-		case r.Bytes > maxResent && (r.earlier != "" || t.stage.has(t.stage.of(r.JobID, "."))):
+		case r.Bytes > maxResent && (r.earlier != "" || t.stage.Has(t.stage.Of(r.JobID, "."))):
 		case t.resumePaged(r):
 			t.advance(&filecopy.Progress{}, filecopy.Progress{Done: r.Bytes})
 		default:
@@ -44,8 +46,8 @@ func (t *transfer) pullPages(ctx context.Context, wanted []*result) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	name := path.Join(t.stage.name, pagedDir)
-	if err := makeRealDirectory(t.to.root, name, 0o700); err != nil {
+	name := path.Join(t.stage.Name, pagedDir)
+	if err := staging.MakeRealDirectory(t.to.root, name, 0o700); err != nil {
 		return err
 	}
 	dir, err := t.to.root.OpenRoot(name)
@@ -62,7 +64,7 @@ func (t *transfer) pullPages(ctx context.Context, wanted []*result) error {
 	})
 	return files.Download(ctx, list, func(i int, data []byte) error {
 		r := missing[i]
-		if err := filecopy.CreateFile(dir, path.Base(t.stage.ofPaged(r)), data, r.Mode, r.Modified); err != nil {
+		if err := filecopy.CreateFile(dir, path.Base(pagedPath(t.stage.Name, r)), data, r.Mode, r.Modified); err != nil {
 			return err
 		}
 		r.paged, r.contents = true, bundle.SumOf(data).String()
@@ -74,13 +76,13 @@ func (t *transfer) pullPages(ctx context.Context, wanted []*result) error {
 
 // resumePaged takes over the download of an interrupted fetch, if fillStage has kept one.
 func (t *transfer) resumePaged(r *result) bool {
-	staged := t.stage.ofPaged(r)
-	info, err := os.Lstat(t.to.absolute(staged))
+	staged := pagedPath(t.stage.Name, r)
+	info, err := os.Lstat(t.to.Absolute(staged))
 	if err != nil {
 		return false
 	}
 	if t.to.resembles(staged, info, r) {
-		r.contents, err = t.to.contentsOf(staged)
+		r.contents, err = t.to.ContentsOf(staged)
 		r.paged = err == nil
 	}
 	if !r.paged {

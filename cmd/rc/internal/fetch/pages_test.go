@@ -15,7 +15,7 @@ func TestAnInterruptedFetchReusesOnlyFinalFilesFromPages(t *testing.T) {
 		r := p.start(1, "out/map", "two")
 		r.fetch(func(first *transfer) {
 			first.ended, first.copy = ended, func(_ context.Context, wanted []*result) {
-				staged := first.stage.ofPaged(wanted[0])
+				staged := pagedPath(first.stage.Name, wanted[0])
 				must(t, first.to.root.Mkdir(path.Dir(staged), 0o700))
 				must(t, filecopy.CreateFile(first.to.root, staged, []byte("one"), wanted[0].Mode, wanted[0].Modified))
 				first.failed = errors.New("cut off")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/bundle/pack"
 	"rcd/internal/files/bundle/resultfs"
@@ -153,12 +154,12 @@ func TestNothingIsWrittenThroughALinkOrOverTheFilesOfRc(t *testing.T) {
 func TestNamesThatAreNeverWritten(t *testing.T) {
 	for _, name := range []string{"", "/etc/x", "../x", "a/../../x", "a//b", "./a", "a\x00", ".git", ".git/hooks/pre-commit", "sub/.GIT/config",
 		".git./x", ".g\u200cit/x", "GIT~1/x", ".j-2.rc-part/x", ".rc/trash/x", ".rc/Displaced/x"} {
-		if refusal(name) == "" {
+		if staging.Refusal(name) == "" {
 			t.Errorf("%q is accepted", name)
 		}
 	}
 	for _, name := range []string{".gitignore", ".github/x", "a.git/x", "..a", "lr=0.1 wd=2/\xff"} {
-		if why := refusal(name); why != "" {
+		if why := staging.Refusal(name); why != "" {
 			t.Errorf("%q is refused, because %s", name, why)
 		}
 	}
@@ -212,7 +213,7 @@ func TestAnErrorOfTheDiskNamesTheDestinationAndNotTheStage(t *testing.T) {
 	f := &Fetcher{id: "j-1"}
 	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EROFS} {
 		err := f.cannotWrite("/project", &fs.PathError{Op: "write", Path: ".j-1.rc-part/lock", Err: cause})
-		if text := err.Error(); !strings.Contains(text, "/project") || strings.Contains(text, partSuffix) || errors.Is(err, ErrFull) != (cause == syscall.ENOSPC) {
+		if text := err.Error(); !strings.Contains(text, "/project") || strings.Contains(text, staging.PartSuffix) || errors.Is(err, ErrFull) != (cause == syscall.ENOSPC) {
 			t.Errorf("after %q, the error is %q", cause, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/internal/files/edits"
 )
 
@@ -21,7 +22,7 @@ func TestAPushOmitsIgnoredOutputsEvenIfTheyChanged(t *testing.T) {
 	root, err := os.OpenRoot(p.dir)
 	must(t, err)
 	defer func() { must(t, root.Close()) }()
-	f := &Fetcher{id: r.job.ID, job: &r.job, origin: job.Place{Dir: p.dir, Mirror: true}, ledger: newLedger()}
+	f := &Fetcher{id: r.job.ID, job: &r.job, origin: job.Place{Dir: p.dir, Mirror: true}, ledger: ledger.New()}
 	push := &push{Fetcher: f, root: root, skipped: map[string]edits.Verdict{}}
 	candidates, err := push.list(t.Context())
 	must(t, err)

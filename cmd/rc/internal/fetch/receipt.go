@@ -6,6 +6,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/staging"
 )
 
 // sendReceipts tells the cluster about each finished job whose results are now all on this machine,
@@ -19,7 +20,7 @@ func (t *transfer) sendReceipts(ctx context.Context) {
 	receipts := t.listing.Receipts(t.Submitter, func(f files.File) bool {
 		at := localCopy(f)
 		if at != "" {
-			local = append(local, t.to.absolute(at))
+			local = append(local, t.to.Absolute(at))
 		}
 		return at != ""
 	})
@@ -41,7 +42,7 @@ func (t *transfer) localCopies() func(files.File) string {
 			if t.isArray() {
 				r.name = path.Join(f.JobID, f.Path)
 			}
-			if refusal(f.Path) == "" {
+			if staging.Refusal(f.Path) == "" {
 				r.state, r.at = t.locateCopy(r, t.trusts)
 			}
 		}

@@ -55,7 +55,7 @@ func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 		case f.Diverted == "":
 			// Create the folder before Await does, so that it receives the job's permissions. apply
 			// reports any error.
-			_ = t.to.makeDirectories(f.Name)
+			_ = t.to.MakeDirectories(f.Name)
 		case f.Behind && self.Final:
 			t.addSuccessor(pending[f.Name])
 		default:
@@ -230,7 +230,7 @@ func (t *transfer) addOutputs(record *mirror.Record) {
 			}
 			record.Add(name, self, r.contents)
 		case known.Modified != r.Modified.UnixNano() || known.Size != r.Bytes: // the record was deleted or not saved
-			if contents, err := t.to.contentsOf(r.name); err == nil {
+			if contents, err := t.to.ContentsOf(r.name); err == nil {
 				record.Add(name, self, contents)
 			}
 		// The size and time are unchanged, but the download shows that the recorded contents are

@@ -15,7 +15,9 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -41,7 +43,7 @@ type Report struct {
 	deletedInVolume bool // Deleted includes volume files, which another job may have deleted
 }
 
-// refused summarizes the files that were skipped for the same reason; see refusal.
+// refused summarizes the files that were skipped for the same reason; see staging.Refusal.
 type refused struct {
 	first string
 	count int
@@ -134,7 +136,7 @@ func (r *Report) relative(name string) string {
 	return filepath.ToSlash(local)
 }
 
-func (r *Report) shown(name string) string { return files.Quoted(r.relative(name)) }
+func (r *Report) shown(name string) string { return localpath.Quoted(r.relative(name)) }
 
 // shownTop abbreviates a path for display to its first directory that is neither the user's
 // directory nor an ancestor of it.
@@ -148,7 +150,7 @@ func (r *Report) shownTop(name string) string {
 			continue
 		}
 		if dir := r.relative(name[:top]); dir != "." && path.Base(dir) != ".." {
-			return files.Quoted(dir + "/")
+			return localpath.Quoted(dir + "/")
 		}
 	}
 	return r.shown(name)
@@ -188,7 +190,7 @@ func (r *Report) Notes() (lines []suggest.Message) {
 		lines = append(lines, suggest.Textf("also kept your version of %s", textfmt.Count(more, "more file")))
 	}
 	for _, d := range r.Diverted {
-		lines = append(lines, d.Why.Within("put the job's files in "+files.Quoted(r.relative(d.As)+"/")+", because ", ""))
+		lines = append(lines, d.Why.Within("put the job's files in "+localpath.Quoted(r.relative(d.As)+"/")+", because ", ""))
 	}
 	if len(r.Deleted) > 0 {
 		lines = append(lines, suggest.Text(r.DeletedNote()))
@@ -199,7 +201,7 @@ func (r *Report) Notes() (lines []suggest.Message) {
 	}
 	if len(r.Displaced) > 0 {
 		lines = append(lines, suggest.Textf("moved %s to %s, which rc never deletes",
-			andMore(r.shown(r.Displaced[0]), len(r.Displaced)), files.Quoted(r.relative(r.DisplacedTo)+"/")))
+			andMore(r.shown(r.Displaced[0]), len(r.Displaced)), localpath.Quoted(r.relative(r.DisplacedTo)+"/")))
 	}
 	if len(r.unrelated) > 0 {
 		lines = append(lines, suggest.Textf("kept %s, which %s neither received nor wrote; delete any files left over from another run",
@@ -216,7 +218,7 @@ func (r *Report) Notes() (lines []suggest.Message) {
 			andMore(r.shown(r.unseen[0].name), len(r.unseen)), strings.Join(jobs, ", ")).With(mirror.FetchStep("Restore", jobs...)))
 	}
 	for _, why := range slices.Sorted(maps.Keys(r.refused)) {
-		what := andMore(files.Quoted(r.refused[why].first), r.refused[why].count)
+		what := andMore(localpath.Quoted(r.refused[why].first), r.refused[why].count)
 		lines = append(lines, suggest.Textf("skipped %s, because %s", what, why))
 	}
 	if r.Postponed > 0 {
@@ -235,14 +237,14 @@ func (r *Report) DeletedNote() string {
 	if r.deletedInVolume {
 		why = "deleted on the host"
 	}
-	return fmt.Sprintf("moved %s to %s (%s)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.trashPath()+"/"), why)
+	return fmt.Sprintf("moved %s to %s (%s)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), localpath.Quoted(r.trashPath()+"/"), why)
 }
 
 // trashPath returns the path of the trash directory for display. When an array's volumes are
 // fetched, the trash is in the project rather than in r.Directory.
 func (r *Report) trashPath() string {
 	if r.Trash == "" {
-		return r.relative(trashDir)
+		return r.relative(staging.TrashDir)
 	}
 	return r.relative(path.Dir(r.Trash))
 }

@@ -40,7 +40,7 @@ func (s *spellings) storedBase(name string) string {
 		}
 		s.listings[dir] = names
 	}
-	if _, listed := slices.BinarySearch(names, base); listed || !s.to.exists(name) {
+	if _, listed := slices.BinarySearch(names, base); listed || !s.to.Exists(name) {
 		return base
 	}
 	if s.folded[dir] == nil {
@@ -106,8 +106,8 @@ func (t *transfer) spellingWarnings() (warnings []string) {
 			seen[name] = true
 			// A path that this fetch created cannot have had another spelling. Listing the
 			// directories of a large array would add a tenth to the time of its fetch.
-			isNewFile := r.moved && r.at == name && t.to.created[path.Dir(name)]
-			if isNewFile || t.to.created[name] {
+			isNewFile := r.moved && r.at == name && t.to.Created[path.Dir(name)]
+			if isNewFile || t.to.Created[name] {
 				continue
 			}
 			base := local.storedBase(name)

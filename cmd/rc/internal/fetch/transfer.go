@@ -22,7 +22,9 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle/unpack"
 	"rcd/internal/text/suggest"
@@ -54,7 +56,7 @@ type transfer struct {
 	fromVolume bool               // the results are the files of an output volume
 	absent     []string           // requested paths that matched no results
 	to         *destination
-	stage      *stage
+	stage      *staging.Stage
 	hosts      *files.Transfers                 // shared by the listing and the download; may be nil
 	copy       func(context.Context, []*result) // pull, except in tests
 
@@ -67,9 +69,9 @@ type transfer struct {
 	// replaced lists the earlier downloads that were moved to the trash to make way for a new
 	// version.
 	replaced []string
-	// sourceOf returns the record.Source to store for a result that has just been written or
+	// sourceOf returns the ledger.Source to store for a result that has just been written or
 	// verified.
-	sourceOf func(*result) source
+	sourceOf func(*result) ledger.Source
 
 	input    fetchplan.Input        // Results starts with t.results, in the same order
 	observed map[string]fs.FileInfo // file info for each entry in input.Local
@@ -102,7 +104,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	wanted := t.choose()
 	if len(wanted) > 0 || t.members != nil || t.mirrors() {
 		waited := false
-		t.stage, err = openStage(ctx, t.to.root, t.id, func() {
+		t.stage, err = staging.Open(ctx, t.to.root, t.id, func() {
 			waited = true
 			// Release this fetch's transfer slot on the host, because the fetch that holds the
 			// staging directory's lock may be waiting for a slot.
@@ -113,11 +115,11 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 			return t.cannotWrite(t.to.root.Name(), err)
 		}
 		defer func() {
-			t.ledger.save() // save before unlocking, because a waiting fetch reads it
-			t.stage.close(t.failed != nil || ctx.Err() != nil || len(t.Paths) > 0 || t.report.Postponed > 0)
+			t.ledger.Save() // save before unlocking, because a waiting fetch reads it
+			t.stage.Close(t.failed != nil || ctx.Err() != nil || len(t.Paths) > 0 || t.report.Postponed > 0)
 		}()
 		if waited { // the other fetch may have downloaded some of the files
-			clear(t.ledger.known)
+			t.ledger.Reload()
 			wanted = t.choose()
 		}
 	}
@@ -161,12 +163,12 @@ func (t *transfer) fillStage(ctx context.Context, wanted []*result) {
 	if t.stage == nil { // nothing is wanted
 		return
 	}
-	resumable := t.stage.takeFinalList()
+	resumable := t.takeFinalList()
 	var final []string
 	for _, r := range wanted {
-		key := fmt.Sprintf("%s %q", t.to.submit, r.name)
+		key := fmt.Sprintf("%s %q", t.to.Submit, r.name)
 		if !resumable[key] || !t.isFinal(r) {
-			t.stage.demote(r)
+			t.demote(r)
 		}
 		if t.isFinal(r) {
 			final = append(final, key)
@@ -175,7 +177,7 @@ func (t *transfer) fillStage(ctx context.Context, wanted []*result) {
 	t.copy(ctx, wanted)
 	t.collect(ctx)
 	if t.failed != nil || ctx.Err() != nil {
-		t.stage.saveFinalList(final)
+		t.saveFinalList(final)
 	}
 }
 
@@ -208,7 +210,7 @@ func (t *transfer) pull(ctx context.Context, wanted []*result) {
 	for id, list := range t.prepareDownloads(ctx, wanted) {
 		copies.Go(func() error {
 			return t.download(list, func(o filecopy.Options) error {
-				_, err := files.Pull(ctx, t.owner, t.Submitter, list, filepath.Join(t.to.root.Name(), t.stage.of(id, ".")), o)
+				_, err := files.Pull(ctx, t.owner, t.Submitter, list, filepath.Join(t.to.root.Name(), t.stage.Of(id, ".")), o)
 				return err
 			})
 		})
@@ -236,7 +238,7 @@ func (t *transfer) prepareDownloads(ctx context.Context, wanted []*result) map[s
 		}
 		byJob[r.JobID] = append(byJob[r.JobID], r.File)
 		if r.earlier != "" && ctx.Err() == nil {
-			t.stage.seed(r)
+			t.seed(r)
 		}
 	}
 	return byJob
@@ -324,11 +326,11 @@ func (t *transfer) stageTable() error {
 	if err := array.PrintCSV(&table, t.members); err != nil {
 		return err
 	}
-	if err := t.stage.writeFile(membersFile, table.Bytes(), fs.FileMode(0o666)); err != nil {
+	if err := t.stage.WriteFile(membersFile, table.Bytes(), fs.FileMode(0o666)); err != nil {
 		return err
 	}
 	r := &result{File: files.File{JobID: t.id, Path: membersFile}, name: membersFile, isTable: true}
-	t.collectStaged(r, t.stage.of("", membersFile))
+	t.collectStaged(r, t.stage.Of("", membersFile))
 	t.results = append(t.results, r)
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/internal/files/worktree"
 )
 
@@ -20,9 +21,6 @@ import (
 // .rc/trash/20270102T150405Z-j-12, in which the file keeps its path.
 
 const (
-	trashDir     = worktree.RecordDir + "/trash"     // outputs that jobs deleted or replaced
-	displacedDir = worktree.RecordDir + "/displaced" // files that --force displaced; they never expire
-
 	trashRetention = 7 * 24 * time.Hour
 	// largeTrash is the size above which a fetch explains how to empty the trash.
 	largeTrash = 1 << 30
@@ -47,26 +45,26 @@ func (t *transfer) moveToBin(bin *string, parent, name string) error {
 		return err
 	}
 	to := path.Join(*bin, name)
-	if t.to.exists(to) {
+	if t.to.Exists(to) {
 		return fmt.Errorf("%q already exists; fetch again", to)
 	}
 	if err := t.to.root.MkdirAll(path.Dir(to), 0o777); err != nil {
 		return err
 	}
-	return t.to.move(name, to)
+	return t.to.Move(name, to)
 }
 
 // newBin creates a bin with a unique name. Only the owner can access the bin, because its files may
 // come from a private directory.
 func newBin(root *os.Root, parent, jobID string) (string, error) {
 	// A project without --mirror may not have the record directory yet.
-	if err := makeRealDirectory(root, worktree.RecordDir, 0o777); err != nil {
+	if err := staging.MakeRealDirectory(root, worktree.RecordDir, 0o777); err != nil {
 		return "", err
 	}
 	if err := mirror.MakeRecordDir(root); err != nil {
 		return "", err
 	}
-	if err := makeRealDirectory(root, parent, 0o777); err != nil {
+	if err := staging.MakeRealDirectory(root, parent, 0o777); err != nil {
 		return "", err
 	}
 	first := path.Join(parent, time.Now().UTC().Format(binTime)+"-"+jobID)
@@ -83,16 +81,16 @@ func newBin(root *os.Root, parent, jobID string) (string, error) {
 
 // expireTrash deletes the bins that are older than trashRetention. After an error, the next fetch tries again.
 func expireTrash(root *os.Root, now time.Time) {
-	for _, dir := range []string{worktree.RecordDir, trashDir} {
+	for _, dir := range []string{worktree.RecordDir, staging.TrashDir} {
 		if info, err := root.Lstat(dir); err != nil || !info.IsDir() {
 			return // following a symlink could delete the user's files
 		}
 	}
-	bins, _ := fs.ReadDir(root.FS(), trashDir)
+	bins, _ := fs.ReadDir(root.FS(), staging.TrashDir)
 	for _, bin := range bins {
 		stamp, _, _ := strings.Cut(bin.Name(), "-")
 		if created, err := time.Parse(binTime, stamp); err == nil && now.Sub(created) > trashRetention {
-			_ = root.RemoveAll(path.Join(trashDir, bin.Name()))
+			_ = root.RemoveAll(path.Join(staging.TrashDir, bin.Name()))
 		}
 	}
 }
@@ -102,9 +100,9 @@ func expireTrash(root *os.Root, now time.Time) {
 // older version. It ignores errors, because the trash expires anyway.
 func (t *transfer) pruneTrash(name string) {
 	var older []string // newest first
-	bins, _ := fs.ReadDir(t.to.root.FS(), trashDir)
+	bins, _ := fs.ReadDir(t.to.root.FS(), staging.TrashDir)
 	for _, e := range slices.Backward(slices.SortedFunc(slices.Values(bins), compareBins)) {
-		bin := path.Join(trashDir, e.Name())
+		bin := path.Join(staging.TrashDir, e.Name())
 		if bin != t.report.Trash && t.to.isRealFile(path.Join(bin, name)) {
 			older = append(older, bin)
 		}
@@ -122,7 +120,7 @@ func (t *transfer) pruneTrash(name string) {
 		}
 	}
 	for i, bin := range older {
-		for at := path.Join(bin, name); i != kept && at != trashDir && t.to.root.Remove(at) == nil; {
+		for at := path.Join(bin, name); i != kept && at != staging.TrashDir && t.to.root.Remove(at) == nil; {
 			at = path.Dir(at)
 		}
 	}
@@ -148,7 +146,7 @@ func (d *destination) isRealFile(name string) bool {
 
 // trashSize returns the total size of the readable files in the trash.
 func trashSize(root *os.Root) (size int64) {
-	_ = filepath.Walk(filepath.Join(root.Name(), trashDir), func(_ string, info fs.FileInfo, err error) error {
+	_ = filepath.Walk(filepath.Join(root.Name(), staging.TrashDir), func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() {
 			size += info.Size()
 		}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"rcd/cmd/rc/internal/local/staging"
 )
 
 func TestTheDeletionsOfAFailedJobGoToTheTrash(t *testing.T) {
@@ -20,7 +22,7 @@ func TestTheDeletionsOfAFailedJobGoToTheTrash(t *testing.T) {
 		t.Errorf("the next job gets %s, want only the new checkpoint", given)
 	}
 	report.TrashBytes = largeTrash + 1
-	if notes := report.Notes(); !strings.HasSuffix(notes[len(notes)-1].Line(), "rm -rf "+trashDir) {
+	if notes := report.Notes(); !strings.HasSuffix(notes[len(notes)-1].Line(), "rm -rf "+staging.TrashDir) {
 		t.Errorf("the notes for a large trash are %q, want the command that empties it", notes)
 	}
 }
@@ -32,10 +34,10 @@ func binOf(age time.Duration) string {
 func TestOnlyOldTrashExpires(t *testing.T) {
 	const week = 7 * 24 * time.Hour
 	bins := map[string]string{
-		trashDir + binOf(week+time.Hour): "",
-		trashDir + binOf(week-time.Hour): "1",
-		trashDir + "/mine":               "1",
-		displacedDir + binOf(100*week):   "1",
+		staging.TrashDir + binOf(week+time.Hour): "",
+		staging.TrashDir + binOf(week-time.Hour): "1",
+		staging.TrashDir + "/mine":               "1",
+		staging.DisplacedDir + binOf(100*week):   "1",
 	}
 	p := newMirror(t)
 	r := p.start(2)
@@ -55,8 +57,8 @@ func TestNothingIsRemovedWithoutARealBin(t *testing.T) {
 	p.start(1, "out/a", "1").fetch()
 	const mine = "data/20200101T000000Z-x/a"
 	p.write(mine, "mine")
-	p.write(trashDir, "->../data")
-	p.write(displacedDir, "->../data")
+	p.write(staging.TrashDir, "->../data")
+	p.write(staging.DisplacedDir, "->../data")
 	r := p.start(2, "plot", "2")
 	r.deleted = []string{"out/a"}
 	p.write("plot", "mine")

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -27,7 +27,7 @@ func UnfetchedText(ctx context.Context, cluster job.Cluster, id, submitter strin
 		return suggest.Textf("%s may have changed files since you fetched them", id).With(fetch)
 	case err == nil:
 		count := textfmt.Count(len(missing), "unfetched file")
-		return suggest.Textf("%s has %s, including %s", id, count, files.Quoted(missing[0].name)).With(fetch)
+		return suggest.Textf("%s has %s, including %s", id, count, localpath.Quoted(missing[0].name)).With(fetch)
 	case failure.CodeOf(err) == failure.ExitNotFound, failure.Of(err).Code == failure.CodeNotOwner:
 		return suggest.Message{}
 	}
@@ -53,7 +53,7 @@ func unfetched(ctx context.Context, cluster job.Cluster, id, submitter string) (
 	if root, err := os.OpenRoot(dir); err == nil {
 		defer func() { _ = root.Close() }()
 		t.to = newDestination(ctx, root, f.ledger)
-		t.to.submit = f.submitID()
+		t.to.Submit = f.submitID()
 		return t.choose(), t.err()
 	}
 	for _, r := range t.results {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/ledger"
 )
 
 // This file decides when a matching size and modification time prove that a local copy is current.
@@ -45,14 +46,14 @@ func (t *transfer) trusts(r *result, local string) bool {
 	if r.Target != "" {
 		return true
 	}
-	last := t.ledger.get(t.to.absolute(local))
-	if t.fromVolume && last.Uploaded.Version == versionOf(r.Bytes, r.Modified) {
+	last := t.ledger.Get(t.to.Absolute(local))
+	if t.fromVolume && last.Uploaded.Version == ledger.VersionOf(r.Bytes, r.Modified) {
 		// The volume's file has the size and time with which rc uploaded it, so no job has changed
 		// it. A job's first write would have changed the modification time, even through a memory
 		// map.
 		return true
 	}
-	if last.Submit == t.to.submit {
+	if last.Submit == t.to.Submit {
 		// --watch compares contents only in its last fetch, after the job has finished. Otherwise,
 		// it would reread every checkpoint each time it polls.
 		willFetchAgain := t.Repeats && !t.hasEnded(r)
@@ -78,14 +79,14 @@ func (t *transfer) confirm(r *result) {
 	// If this fails, the download is deleted later along with the staging directory.
 	_ = t.to.root.Remove(r.at)
 	r.state, r.at = r.unverified.state, r.unverified.at
-	t.ledger.put(t.to.absolute(r.at), t.recordOf(r, info, true))
+	t.ledger.Put(t.to.Absolute(r.at), t.recordOf(r, info, true))
 }
 
 // recordOf returns the ledger record for a result at r.at. info is nil if the file is unreadable.
 // identical means that the path had these contents before the fetch.
-func (t *transfer) recordOf(r *result, info fs.FileInfo, identical bool) record {
-	next := record{Contents: r.contents, Submit: t.to.submit, At: time.Now(), Final: t.isFinal(r), Original: identical}
-	if last := t.ledger.get(t.to.absolute(r.at)); identical && last.Contents == r.contents {
+func (t *transfer) recordOf(r *result, info fs.FileInfo, identical bool) ledger.Record {
+	next := ledger.Record{Contents: r.contents, Submit: t.to.Submit, At: time.Now(), Final: t.isFinal(r), Original: identical}
+	if last := t.ledger.Get(t.to.Absolute(r.at)); identical && last.Contents == r.contents {
 		next.Original, next.At = last.Original, last.At
 	}
 	if t.fromVolume {

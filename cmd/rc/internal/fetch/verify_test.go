@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +39,7 @@ func TestOnlyACopyFromTheFinishedJobIsTrusted(t *testing.T) {
 		"beyond the size limit":  {[]func(*transfer){running}, []func(*transfer){func(t *transfer) { t.Limit = 1 }}},
 		"saved":                  {first: []func(*transfer){func(t *transfer) { t.Saved = true }}},
 		"lost":                   {first: []func(*transfer){func(t *transfer) { t.lost = true }}},
-		"from another job":       {first: []func(*transfer){func(t *transfer) { t.to.submit = "j-0" }}, last: []func(*transfer){func(t *transfer) { t.to.submitted = time.Now() }}},
+		"from another job":       {first: []func(*transfer){func(t *transfer) { t.to.Submit = "j-0" }}, last: []func(*transfer){func(t *transfer) { t.to.submitted = time.Now() }}},
 	} {
 		for _, plain := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
@@ -115,7 +114,7 @@ func TestAnInterruptedFetchResumesOnlyWithFinalVersions(t *testing.T) {
 		r.fetch(func(next *transfer) {
 			download := next.copy
 			next.copy = func(ctx context.Context, wanted []*result) {
-				if staged := next.to.exists(next.stage.of("j-1", "out/map")); staged != ended {
+				if staged := next.to.Exists(next.stage.Of("j-1", "out/map")); staged != ended {
 					t.Errorf("job ended before the first fetch: %v; its download is reused: %v", ended, staged)
 				}
 				download(ctx, wanted)
@@ -151,7 +150,7 @@ func TestALedgerWithoutTheFinalFieldStillPermitsReplacement(t *testing.T) {
 	r := p.start(1, "map", "old")
 	r.plain = true
 	r.fetch()
-	file := newLedger().files(p.dir + string(filepath.Separator))[0]
+	file := cachedRecords(t, p.dir)
 	data, err := os.ReadFile(file)
 	must(t, err)
 	must(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(data), `,"final":true`, "")), 0o600))

@@ -18,6 +18,8 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle/resultfs"
 	"rcd/internal/files/volumedir"
@@ -31,15 +33,6 @@ import (
 //
 // In the volume_*.go files, a path is "named" or "fetched by name" if the user passed it to rc
 // fetch. Other files are downloaded automatically only if they are small.
-
-const (
-	// volumeMark replaces the job ID in the stage's name and in names such as loss.volume.png. Jobs
-	// share a volume, so their fetches take turns, and a conflict leaves one extra copy in total.
-	volumeMark = "volume"
-	// largeStage is a separate staging directory for large files, so that automatic fetches neither
-	// wait for a large download nor discard a partial one.
-	largeStage = "volume-large"
-)
 
 // runWithVolumes fetches the job's results, and then its output volumes.
 func (f *Fetcher) runWithVolumes(ctx context.Context) (report *Report, err error) {
@@ -161,7 +154,7 @@ func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope vo
 	t := &transfer{Fetcher: &plain, fromVolume: true, report: &Report{ID: f.id, here: f.Here}}
 	t.report.Directory = root.Name()
 	t.to = newDestination(ctx, root, f.ledger, f.mountPoints()...)
-	t.to.submit = f.submitID()
+	t.to.Submit = f.submitID()
 	t.to.sent = func() *resultfs.Results { return nil }
 	v := &volumeTransfer{transfer: t, volume: scope, found: map[string]bool{}, neighbors: map[string]bool{}, listedAt: time.Now()}
 	t.isNamed, t.sourceOf = v.isRequested, v.newSource
@@ -169,7 +162,7 @@ func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope vo
 }
 
 func (t *volumeTransfer) run(ctx context.Context) error {
-	local := t.to.absolute(t.volume.Path)
+	local := t.to.Absolute(t.volume.Path)
 	before, _ := os.Stat(local)
 	silence := t.watchSilence(slices.Sorted(maps.Keys(t.volume.requests)))
 	v, widened := t.open(ctx)
@@ -237,7 +230,7 @@ func (t *volumeTransfer) open(ctx context.Context) (v *files.Volume, widened boo
 func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error {
 	// With a file or symlink at or above the mount point, the planner would save the whole volume
 	// under an alternative name, and the next submission would upload it.
-	if obstacle := t.to.obstacleTo(t.volume.Path); obstacle != "" {
+	if obstacle := t.to.ObstacleTo(t.volume.Path); obstacle != "" {
 		if len(listed) == 0 {
 			return nil
 		}
@@ -250,9 +243,9 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		t.warn(message)
 		return nil
 	}
-	clear(t.ledger.known)
-	if t.to.exists(installDir) { // clean up after a crash, even if nothing needs downloading
-		unlock, err := t.lockInstall(ctx)
+	t.ledger.Reload()
+	if t.to.Exists(ledger.InstallDir) { // clean up after a crash, even if nothing needs downloading
+		unlock, err := t.journal().Lock(ctx)
 		if err != nil {
 			return err
 		}
@@ -260,14 +253,14 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	}
 	expireTrash(t.to.root, time.Now())
 	t.rememberWeights(listed)
-	deleted := t.outputDir().deletedWeights()
+	deleted := t.outputDir().DeletedWeights()
 	t.listed = indexOf(listed)
 	t.namedWeights = t.volume.findNamedWeights(t.listed)
 	t.findDownloads()
 	listed = t.addNeighbors(listed)
 	t.selectChanged(listed)
 	leftovers := t.findLeftovers(listed)
-	t.ledger.save() // show concurrent fetches which files are protected; see isBackup
+	t.ledger.Save() // show concurrent fetches which files are protected; see isBackup
 	err := t.deliver(ctx, leftovers.candidates)
 	if err == nil {
 		t.noteKept(leftovers.gone)
@@ -276,7 +269,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	t.warnOfMixtures()
 	t.rememberRuns(listed, deleted)
 	t.forgetRemovedWeights(listed)
-	t.ledger.save()
+	t.ledger.Save()
 	if t.report.Trash != "" {
 		t.report.TrashBytes = trashSize(t.to.root)
 	}
@@ -289,24 +282,24 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 	if len(t.results)+len(leftovers) == 0 {
 		return nil
 	}
-	name := volumeMark
+	name := staging.VolumeMark
 	if slices.ContainsFunc(t.results, func(r *result) bool { return r.Bytes > smallFile && !r.follows }) {
-		name = largeStage
+		name = staging.LargeStage
 	}
 	var err error
-	if t.stage, err = openStage(ctx, t.to.root, name, t.noteWaiting); err != nil {
+	if t.stage, err = staging.Open(ctx, t.to.root, name, t.noteWaiting); err != nil {
 		return t.cannotWrite(t.to.root.Name(), err)
 	}
 	defer func() {
-		t.ledger.save()
-		t.stage.close(t.failed != nil || ctx.Err() != nil || name == largeStage)
+		t.ledger.Save()
+		t.stage.Close(t.failed != nil || ctx.Err() != nil || name == staging.LargeStage)
 	}()
-	clear(t.ledger.known) // another fetch may have held the stage
+	t.ledger.Reload() // another fetch may have held the stage
 	t.fillStage(ctx, t.choose())
 	t.dropKnownVersions()
 	t.dropRewritten()
 	defer t.count()
-	unlock, err := t.lockInstall(ctx)
+	unlock, err := t.journal().Lock(ctx)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), t.failed, err)
 	}
@@ -321,9 +314,9 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 		t.input.Leftovers = t.recheck(leftovers)
 	}
 	if err := t.install(t.planAroundOwnWeights()); err != nil {
-		t.failed = t.cannotWrite(t.to.absolute(t.volume.Path), err)
+		t.failed = t.cannotWrite(t.to.Absolute(t.volume.Path), err)
 	}
-	t.ledger.save() // before unlocking, so that the next fetch sees the new checkpoints
+	t.ledger.Save() // before unlocking, so that the next fetch sees the new checkpoints
 	for _, name := range t.replaced {
 		t.pruneTrash(name)
 	}
@@ -335,9 +328,9 @@ func (t *volumeTransfer) noteWaiting() { t.Note("waiting for another fetch from 
 
 func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {
 	t.expect(wanted)
-	list := t.prepareDownloads(ctx, wanted)[volumeMark]
+	list := t.prepareDownloads(ctx, wanted)[staging.VolumeMark]
 	err := t.download(list, func(o filecopy.Options) error {
-		return v.Pull(ctx, list, t.to.absolute(t.stage.of(volumeMark, v.Path)), o)
+		return v.Pull(ctx, list, t.to.Absolute(t.stage.Of(staging.VolumeMark, v.Path)), o)
 	})
 	t.failed = t.cannotWrite(t.to.root.Name(), err)
 	t.report.Sent = t.progress.Sent

@@ -8,9 +8,11 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -26,7 +28,7 @@ func (t *transfer) isBackup(name string, size int64) bool {
 	if !t.fromVolume {
 		return false
 	}
-	return size > smallFile || (checkpoint.HasModelExtension(name) && t.ledger.get(t.to.absolute(name)).Source.Named)
+	return size > smallFile || (checkpoint.HasModelExtension(name) && t.ledger.Get(t.to.Absolute(name)).Source.Named)
 }
 
 // hasBackup reports whether a download of r would replace a backup that rc has transferred.
@@ -35,14 +37,14 @@ func (t *volumeTransfer) hasBackup(r *result) bool {
 		return false
 	}
 	info, err := t.to.root.Lstat(r.earlier)
-	transferred := t.ledger.get(t.to.absolute(r.earlier)) != record{}
+	transferred := t.ledger.Get(t.to.Absolute(r.earlier)) != ledger.Record{}
 	return err == nil && transferred && t.isBackup(r.earlier, info.Size())
 }
 
 // wasNamed reports whether the user requested local, the local copy of r, by name in an earlier
 // fetch.
 func (t *transfer) wasNamed(r *result, local string) bool {
-	return local != "" && !r.newlyNamed && t.ledger.get(t.to.absolute(local)).Source.Named
+	return local != "" && !r.newlyNamed && t.ledger.Get(t.to.Absolute(local)).Source.Named
 }
 
 // isPrecious reports whether a local file must go to the trash, instead of being overwritten, when
@@ -56,10 +58,10 @@ func (t *transfer) isPrecious(r *result, local string) bool {
 // moved them away.
 func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	losesNothing := r.appended || step.Replaces == fetchplan.New || step.Replaces == fetchplan.Identical
-	if losesNothing || !t.isPrecious(r, step.To) || t.to.isMissing(step.To) {
+	if losesNothing || !t.isPrecious(r, step.To) || t.to.IsMissing(step.To) {
 		return nil
 	}
-	if err := t.moveToBin(&t.report.Trash, trashDir, step.To); err != nil {
+	if err := t.moveToBin(&t.report.Trash, staging.TrashDir, step.To); err != nil {
 		return err
 	}
 	t.replaced = append(t.replaced, step.To)
@@ -99,10 +101,10 @@ func (t *volumeTransfer) noteBackups() {
 // whether this is the first time. It records nothing while the job is running, because the job may
 // still be writing the file.
 func (t *volumeTransfer) markMentioned(r *result) (isNew bool) {
-	key, version := "mentioned "+t.to.absolute(r.name), record{Stamps: versionOf(r.Bytes, r.Modified)}
-	isNew = t.ledger.get(key) != version
+	key, version := "mentioned "+t.to.Absolute(r.name), ledger.Record{Stamps: ledger.VersionOf(r.Bytes, r.Modified)}
+	isNew = t.ledger.Get(key) != version
 	if isNew && t.ended {
-		t.ledger.put(key, version)
+		t.ledger.Put(key, version)
 	}
 	return isNew
 }
@@ -135,7 +137,7 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []suggest.Message
 		if t.Repeats {
 			bin = t.report.trashPath()
 		}
-		lines = append(lines, suggest.Textf("moved your previous %s to %s for seven days", some(t.replaced), files.Quoted(bin+"/")))
+		lines = append(lines, suggest.Textf("moved your previous %s to %s for seven days", some(t.replaced), localpath.Quoted(bin+"/")))
 	}
 	if len(t.incompleteDirs) > 0 && len(t.volume.named) > 0 {
 		lines = append(lines, suggest.Textf("left the checkpoint in %s unchanged, because some of its files did not arrive or were being rewritten; fetch it again",
@@ -156,7 +158,7 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []suggest.Message
 	if len(replaceable) > 0 {
 		// Prefer an example that exists locally. The list also includes files that are new in the
 		// checkpoint.
-		example := replaceable[max(0, slices.IndexFunc(replaceable, t.to.exists))]
+		example := replaceable[max(0, slices.IndexFunc(replaceable, t.to.Exists))]
 		lines = append(lines, suggest.Textf("your copy of %s is outdated; rc changes a downloaded checkpoint only when you name it",
 			andMore(t.report.shown(example), len(replaceable))).With(t.updateStep("Download", replaceable)))
 	}
@@ -172,10 +174,10 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []suggest.Message
 }
 
 // namedLiveFiles returns the checkpoint files that the user has named in this fetch and that later
-// fetches update independently of their checkpoint; see source.Live.
+// fetches update independently of their checkpoint; see ledger.Source.Live.
 func (t *volumeTransfer) namedLiveFiles() (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(t.volume.named)) {
-		if t.ledger.get(t.to.absolute(name)).Source.Live {
+		if t.ledger.Get(t.to.Absolute(name)).Source.Live {
 			names = append(names, name)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/wire"
 )
@@ -47,7 +49,7 @@ func TestOnlyANamedFetchReplacesABackup(t *testing.T) {
 			r := v.fetch("out/best.pt")
 			v.wantText("out", "best.pt", damaged)
 			v.wantText(r.Trash, "out/best.pt", largeText)
-			v.wantNote(r, trashDir)
+			v.wantNote(r, staging.TrashDir)
 		})
 	}
 }
@@ -65,7 +67,7 @@ func TestABackupFetchedThroughAnotherJobIsReportedUntilItIsCompared(t *testing.T
 func TestAnUploadedFileIsABackup(t *testing.T) {
 	v := newOutputVolume(t)
 	v.write("out/best.pt", largeText)
-	PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"best.pt": {}})()
+	ledger.PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"best.pt": {}})()
 	v.set("", "out/best.pt")
 	v.wantNote(v.fetch(), "outdated")
 	v.wantText("out", "best.pt", largeText)

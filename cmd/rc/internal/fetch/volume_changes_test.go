@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/filecopy"
 )
@@ -17,7 +18,7 @@ func listNothing([]string) ([]filecopy.OfferedFile, error) { return nil, nil }
 // changes returns the local changes for which a submission would be refused.
 func (v *outputVolume) changes() localchanges.Outputs {
 	v.t.Helper()
-	found := CheckOutputs(v.t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, listNothing)
+	found := ledger.CheckOutputs(v.t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, listNothing)
 	must(v.t, found.Err)
 	return found
 }
@@ -117,7 +118,7 @@ func TestRestoredWeightsInTheRootAreSyncedWithTheirSmallFiles(t *testing.T) {
 
 func TestADeletionStopsCountingOnceTheWeightsAreGone(t *testing.T) {
 	for name, remove := range map[string]func(*outputVolume){
-		"rc volume clear": func(v *outputVolume) { must(v.t, KeepLocalCopies(v.volume.Dir, "run")) },
+		"rc volume clear": func(v *outputVolume) { must(v.t, ledger.KeepLocalCopies(v.volume.Dir, "run")) },
 		"another volume":  func(v *outputVolume) { v.volume.Dir += "2" },
 		"a job":           func(v *outputVolume) { delete(v.listed, "out/run/model.pt"); v.fetch() },
 	} {
@@ -155,8 +156,8 @@ func TestARunThatWasOnlyUploadedCountsAsDeleted(t *testing.T) {
 		v.write("out/"+name, "1")
 		return filecopy.VolumeTree{name: {Size: 1}}
 	}
-	PrepareUpload(t.Context(), out, v.volume.Dir, tree("added/model.pt"))()
-	PrepareSync(t.Context(), out, v.volume.Dir, []string{"synced"}, tree("synced/model.pt"))()
+	ledger.PrepareUpload(t.Context(), out, v.volume.Dir, tree("added/model.pt"))()
+	ledger.PrepareSync(t.Context(), out, v.volume.Dir, []string{"synced"}, tree("synced/model.pt"))()
 	v.edit("rm -r added synced")
 	if got, want := pathsOf(v.changes().Deleted), "added synced"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -180,7 +181,7 @@ func TestTheHostIsAskedOnceAboutUnknownWeights(t *testing.T) {
 	} {
 		v.edit(step.script)
 		asked := ""
-		found := CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, func(names []string) ([]filecopy.OfferedFile, error) {
+		found := ledger.CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, func(names []string) ([]filecopy.OfferedFile, error) {
 			asked = strings.Join(names, " ")
 			if step.isDown {
 				return nil, os.ErrDeadlineExceeded
@@ -198,16 +199,16 @@ func TestARunThatVersion010FetchedCountsAsDeleted(t *testing.T) {
 	v.set("1", "out/log", "out/run/a.log")
 	v.set("large", "out/run/model.pt", "out/remote/model.pt")
 	v.fetch()
-	c := openOutputDir(filepath.Join(v.dir, "out"), v.volume.Dir)
-	for name, size := range c.ledger.listedWeights(c.dir) {
-		c.ledger.put(weightsKey(c.dir, name), record{Size: size})
+	l, out := ledger.New(), filepath.Join(v.dir, "out")
+	for name, size := range l.ListedWeights(out) {
+		l.Put(ledger.WeightsKey(out, name), ledger.Record{Size: size})
 	}
-	c.ledger.save()
+	l.Save()
 	v.edit("rm -r run")
 	if got := pathsOf(v.changes().Deleted); got != "run" {
 		t.Errorf("got %q, want run", got)
 	}
-	must(t, KeepLocalCopies(v.volume.Dir, "run"))
+	must(t, ledger.KeepLocalCopies(v.volume.Dir, "run"))
 	if got := pathsOf(v.changes().Deleted); got != "" {
 		t.Errorf("after rc volume clear: got %q, want nothing", got)
 	}

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/ledger"
 )
 
 // This file determines which files belong to a downloaded checkpoint. It changes nothing on disk,
@@ -61,7 +62,7 @@ func indexOf(listed []files.File) listing {
 // uploaded, or the user's own weights (see addDownload). It is never a log, a plot or a metrics
 // file.
 type localCopy struct {
-	record
+	ledger.Record
 	path string
 	name string // the file in the volume, which differs for a copy such as best.volume.pt
 	size int64
@@ -107,7 +108,7 @@ func (t *volumeTransfer) findDownloads() {
 	var walk func(dir string, covered bool)
 	walk = func(dir string, covered bool) {
 		// Ignore errors, because a fetch cannot replace unreadable files either.
-		entries, _ := os.ReadDir(t.to.absolute(dir))
+		entries, _ := os.ReadDir(t.to.Absolute(dir))
 		for _, e := range entries {
 			name := path.Join(dir, e.Name())
 			if !e.IsDir() {
@@ -148,16 +149,16 @@ func (t *volumeTransfer) isListed(c localCopy) bool { return t.listed.files[c.na
 // weights if the volume has weights in the same directory. covered means that the listing would
 // include the file if the volume had it.
 func (t *volumeTransfer) addDownload(local string, covered bool) {
-	c := localCopy{record: t.ledger.get(t.to.absolute(local)), path: local, name: local}
+	c := localCopy{Record: t.ledger.Get(t.to.Absolute(local)), path: local, name: local}
 	if name, err := strconv.Unquote(c.Source.Name); err == nil {
 		c.name = name
 	}
 	remote, listed := t.listed.files[c.name]
-	isOwn := c.record == (record{})
+	isOwn := c.Record == (ledger.Record{})
 	if (isOwn && len(t.listed.weights[path.Dir(c.name)]) == 0) || checkpoint.IsReport(c.name) {
 		return
 	}
-	info, err := os.Lstat(t.to.absolute(local))
+	info, err := os.Lstat(t.to.Absolute(local))
 	if err != nil {
 		return
 	}
@@ -201,7 +202,7 @@ func (t *volumeTransfer) holder(dir string) (found string) {
 // isIndependent reports whether a file is updated automatically even if it is next to downloaded
 // weights.
 func (t *volumeTransfer) isIndependent(name string) bool {
-	return checkpoint.IsReport(name) || (t.ledger.get(t.to.absolute(name)).Source.Live && t.to.exists(name))
+	return checkpoint.IsReport(name) || (t.ledger.Get(t.to.Absolute(name)).Source.Live && t.to.Exists(name))
 }
 
 // isHeld reports whether a file's path belongs to a downloaded checkpoint.

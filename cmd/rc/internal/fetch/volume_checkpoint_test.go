@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/wire"
 )
@@ -188,13 +190,13 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			old := []string{"m/00001-of-00002.bin", "m/00002-of-00002.bin", "m/config.json"}
 			v.train("1", old...)
 			v.fetch("out/m")
-			l := newLedger()
+			l := ledger.New()
 			for _, name := range old {
-				r := l.get(filepath.Join(v.dir, "out", name))
+				r := l.Get(filepath.Join(v.dir, "out", name))
 				r.Source.Part, r.Source.Depth = false, 0
-				l.put(filepath.Join(v.dir, "out", name), r)
+				l.Put(filepath.Join(v.dir, "out", name), r)
 			}
-			l.save()
+			l.Save()
 			clear(v.listed)
 			v.train("2", "m/model.pt", "m/config.json")
 			v.paste(v.fetch(), "out/m")
@@ -236,7 +238,7 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 		"uploaded large weights count as downloaded": func(v *outputVolume) {
 			v.write("out/big", largeText)
 			v.write("out/config.json", "1")
-			PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"big": {}, "config.json": {}})()
+			ledger.PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"big": {}, "config.json": {}})()
 			v.train("2", "big", "config.json")
 			r := v.fetch()
 			v.wantIn("out", "big=wwwww config.json=1")
@@ -378,7 +380,7 @@ func TestAnIncompleteDownloadLeavesACheckpointUnchanged(t *testing.T) {
 // interruptAt arranges for stop to be called just after a fetch has put the named file in place.
 func (v *outputVolume) interruptAt(name string, stop func(*volumeTransfer)) {
 	v.prepare = func(t *volumeTransfer) {
-		t.sourceOf = func(r *result) source {
+		t.sourceOf = func(r *result) ledger.Source {
 			if r.name == name {
 				v.prepare = nil
 				stop(t)
@@ -391,7 +393,7 @@ func (v *outputVolume) interruptAt(name string, stop func(*volumeTransfer)) {
 func TestAFailedRenameRestoresTheCheckpoint(t *testing.T) {
 	v := retrained(t)
 	v.interruptAt("out/m/model.pt", func(t *volumeTransfer) {
-		must(v.t, t.to.root.Remove(t.stage.of(volumeMark, "out/m/vae/model.pt")))
+		must(v.t, t.to.root.Remove(t.stage.Of(staging.VolumeMark, "out/m/vae/model.pt")))
 		v.failure = os.ErrNotExist
 	})
 	if r := v.fetch("out/m"); !slices.Equal(r.Written, []string{"out/m/loss.csv"}) {
@@ -443,7 +445,7 @@ func TestAnOmittedCheckpointIsNoLocalChangeInACopiedProject(t *testing.T) {
 	out := filepath.Join(v.dir, "out")
 	// Simulate copying the project with cp -a: the chmod changes only the file's ctime.
 	v.edit("chmod u+r m/rng.pth")
-	OmitIncomplete(out, filecopy.VolumeTree{"m": {Mode: os.ModeDir}, "m/rng.pth": {Size: 1}})
+	ledger.OmitIncomplete(out, filecopy.VolumeTree{"m": {Mode: os.ModeDir}, "m/rng.pth": {Size: 1}})
 	if found := v.changes(); len(found.Replaced) > 0 {
 		t.Errorf("rc suggests uploading %q without its weights", pathsOf(found.Replaced))
 	}
@@ -482,7 +484,7 @@ func TestACrashDuringAMoveToAnotherFileSystemIsUndone(t *testing.T) {
 	v := retrained(t)
 	v.crashAt("out/m/config.json")
 	// Such a move copies the file, and then deletes the original.
-	v.write(path.Join("."+volumeMark+partSuffix, volumeMark, "out/m/config.json"), v.read("out/m", "config.json"))
+	v.write(path.Join("."+staging.VolumeMark+staging.PartSuffix, staging.VolumeMark, "out/m/config.json"), v.read("out/m", "config.json"))
 	v.changes()
 	v.wantIn("out/m", "config.json=1 loss.csv=1 model.pt=1 vae/model.pt=1")
 }
@@ -492,7 +494,7 @@ func TestUndoingAReplacementFollowsNoLink(t *testing.T) {
 	v.crashAt("out/m/config.json")
 	must(t, os.Rename(filepath.Join(v.dir, "out/m"), filepath.Join(v.dir, "out/mine")))
 	must(t, os.Symlink("mine", filepath.Join(v.dir, "out/m")))
-	if found := CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, listNothing); found.Err == nil {
+	if found := ledger.CheckOutputs(t.Context(), v.dir, filepath.Join(v.dir, "out"), v.volume.Dir, listNothing); found.Err == nil {
 		t.Error("got no error, although the checkpoint was not restored")
 	}
 	if got := v.read("out/mine", "config.json"); got != "2" {
@@ -504,7 +506,7 @@ func TestACrashAndALostLedgerLeaveAWarningAboutTheOldFiles(t *testing.T) {
 	v := retrained(t)
 	v.crashAt("out/m/config.json")
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	want := `did not restore that file from "` + trashDir
+	want := `did not restore that file from "` + staging.TrashDir
 	if got := v.changes().Warning; !strings.Contains(got, want) {
 		t.Errorf("got the warning %q, want one with %q", got, want)
 	}
@@ -518,9 +520,9 @@ func TestAJournalFromARepositoryWritesNothing(t *testing.T) {
 	defer func() { must(t, root.Close()) }()
 	contents, err := mirror.ContentsOf(root, "out/script", smallFile)
 	must(t, err)
-	var journal []rename
-	for _, from := range []string{"hooks/run", "." + volumeMark + partSuffix + "/../hooks/run"} {
-		journal = append(journal, rename{[]byte(from), []byte("out/script"), contents})
+	var journal []ledger.Rename
+	for _, from := range []string{"hooks/run", "." + staging.VolumeMark + staging.PartSuffix + "/../hooks/run"} {
+		journal = append(journal, ledger.Rename{From: []byte(from), To: []byte("out/script"), Contents: contents})
 	}
 	data, err := json.Marshal(journal)
 	must(t, err)
@@ -540,11 +542,11 @@ func TestTheTrashKeepsTwoVersionsOfAPath(t *testing.T) {
 			}
 			v.fetch("out/model.pt")
 		}
-		bins, err := os.ReadDir(filepath.Join(v.dir, trashDir))
+		bins, err := os.ReadDir(filepath.Join(v.dir, staging.TrashDir))
 		must(t, err)
 		var got []string
 		for _, bin := range bins {
-			got = append(got, v.read(path.Join(trashDir, bin.Name()), "out/model.pt"))
+			got = append(got, v.read(path.Join(staging.TrashDir, bin.Name()), "out/model.pt"))
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
@@ -569,3 +571,6 @@ func TestFindingAnotherSpellingDoesNotReadTheWholeListing(t *testing.T) {
 		t.Errorf("one lookup makes %v allocations, want fewer than 100 for 1000 files", n)
 	}
 }
+
+// journalFile is where a killed fetch of any release leaves its journal.
+const journalFile = ".volume-install.rc-part/journal/renames"

@@ -10,6 +10,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/internal/text/suggest"
 )
 
@@ -78,7 +79,7 @@ func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 		return false
 	}
 	isGone := isCovered && dir != s.volume.Path && !s.modes[dir].IsDir()
-	entries, _ := os.ReadDir(s.to.absolute(dir)) // on error, the unread entries are kept
+	entries, _ := os.ReadDir(s.to.Absolute(dir)) // on error, the unread entries are kept
 	if isGone {                                  // removeDirectory handles files such as .DS_Store
 		entries = s.withoutMetadata(dir, entries)
 	}
@@ -122,23 +123,23 @@ func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
 	if s.hasFile(local) {
 		return
 	}
-	last := s.ledger.get(s.to.absolute(local))
+	last := s.ledger.Get(s.to.Absolute(local))
 	l := fetchplan.Leftover{Path: local, Source: local}
 	if name, err := strconv.Unquote(last.Source.Name); err == nil {
 		l.Source = name
 	}
 	hosts := s.hostsCovering(l.Source)
 	downloaded := slices.ContainsFunc(hosts, func(host string) bool { return s.isListedOn(host, last.Source) })
-	uploaded := len(hosts) > 0 && last.Uploaded != (upload{})
+	uploaded := len(hosts) > 0 && last.Uploaded != (ledger.Upload{})
 	if !downloaded && !uploaded {
 		return
 	}
-	if s.ledger.wasClearedAfter(s.volume.Dir, strings.TrimPrefix(l.Source, s.volume.Path+"/"), last.Source.Listed) {
+	if s.ledger.WasClearedAfter(s.volume.Dir, strings.TrimPrefix(l.Source, s.volume.Path+"/"), last.Source.Listed) {
 		// The local copy must be kept; see KeepLocalCopies. Forget which volume it came from, so
 		// that later fetches keep it even if the record from KeepLocalCopies is lost.
 		if downloaded {
-			last.Source = last.Source.naming()
-			s.ledger.put(s.to.absolute(local), last)
+			last.Source = last.Source.Naming()
+			s.ledger.Put(s.to.Absolute(local), last)
 		}
 		return
 	}
@@ -180,9 +181,9 @@ func (s *leftoverSearch) isOtherSpelling(local string) bool {
 // recheck updates the candidates from the ledger, because other fetches may have run during the
 // download that followed findLeftovers. It drops the files that were fetched again in the meantime.
 func (t *volumeTransfer) recheck(candidates []fetchplan.Leftover) (valid []fetchplan.Leftover) {
-	clear(t.ledger.known)
+	t.ledger.Reload()
 	for _, l := range candidates {
-		last := t.ledger.get(t.to.absolute(l.Path))
+		last := t.ledger.Get(t.to.Absolute(l.Path))
 		l.Named = last.Source.Named
 		if isDir := l.Source == ""; isDir || !last.At.After(t.listedAt) {
 			valid = append(valid, l)
@@ -196,14 +197,14 @@ func (t *volumeTransfer) recheck(candidates []fetchplan.Leftover) (valid []fetch
 func (t *volumeTransfer) noteKept(gone []string) {
 	var kept []string
 	for _, name := range gone {
-		last := t.ledger.get(t.to.absolute(name))
-		if last == (record{}) || (last.Source.Reported && t.Limit > 0) { // trashed files have no record
+		last := t.ledger.Get(t.to.Absolute(name))
+		if last == (ledger.Record{}) || (last.Source.Reported && t.Limit > 0) { // trashed files have no record
 			continue
 		}
 		kept = append(kept, name)
 		if !last.Source.Reported && t.ended {
 			last.Source.Reported = true
-			t.ledger.put(t.to.absolute(name), last)
+			t.ledger.Put(t.to.Absolute(name), last)
 		}
 	}
 	if len(kept) > 0 {

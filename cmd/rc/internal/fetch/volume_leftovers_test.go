@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/wire"
@@ -90,7 +91,7 @@ func TestAVolumesFileThatLooksLikeDesktopMetadataIsAnOrdinaryCopy(t *testing.T) 
 func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 	const name = "out/run/f"
 	keep := func(below string) func(*outputVolume) {
-		return func(v *outputVolume) { must(v.t, KeepLocalCopies(v.volume.Dir, below)) }
+		return func(v *outputVolume) { must(v.t, ledger.KeepLocalCopies(v.volume.Dir, below)) }
 	}
 	for title, c := range map[string]struct {
 		before, after func(*outputVolume) // run before and after the first fetch
@@ -100,7 +101,7 @@ func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 		"edited":                    {after: func(v *outputVolume) { v.write(name, "2") }, note: true},
 		"the user's identical file": {before: func(v *outputVolume) { v.write(name, "1") }, note: true},
 		"uploaded since": {note: true, after: func(v *outputVolume) {
-			PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"run/f": {}})()
+			ledger.PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, filecopy.VolumeTree{"run/f": {}})()
 		}},
 		"named first": {before: func(v *outputVolume) { v.fetch(name) }, note: true},
 		"named when it was already here": {note: true, after: func(v *outputVolume) {

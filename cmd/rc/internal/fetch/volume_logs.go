@@ -23,7 +23,7 @@ func (t *volumeTransfer) mayBeGrowingLog(r *result) bool {
 	if !t.Repeats || r.earlier == "" || (r.Bytes <= smallFile && !t.hasBackup(r)) {
 		return false
 	}
-	last := t.ledger.get(t.to.absolute(r.earlier))
+	last := t.ledger.Get(t.to.Absolute(r.earlier))
 	info, err := t.to.root.Lstat(r.earlier)
 	if err != nil || last.Source.Dir != t.volume.Dir || last.Source.Rewritten {
 		return false
@@ -50,7 +50,7 @@ func (t *volumeTransfer) dropRewritten() {
 		if !r.follows || r.state != fetchplan.Staged {
 			return false
 		}
-		last := t.ledger.get(t.to.absolute(r.earlier))
+		last := t.ledger.Get(t.to.Absolute(r.earlier))
 		local, _ := t.to.inspect(r.earlier)
 		start, err := mirror.ContentsOf(t.to.root, r.at, local.Size)
 		if err == nil && start == local.Contents && start == last.Contents {
@@ -58,7 +58,7 @@ func (t *volumeTransfer) dropRewritten() {
 			return false
 		}
 		last.Source.Rewritten = true
-		t.ledger.put(t.to.absolute(r.earlier), last)
+		t.ledger.Put(t.to.Absolute(r.earlier), last)
 		t.omitted = append(t.omitted, r)
 		return true
 	})

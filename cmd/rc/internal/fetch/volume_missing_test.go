@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/filecopy"
 )
 
@@ -19,7 +20,7 @@ func (v *outputVolume) wantUpload(uploaded, incomplete string) {
 	dir := filepath.Join(v.dir, "out")
 	tree, err := filecopy.ReadVolumeTree(v.t.Context(), dir, filecopy.Options{})
 	must(v.t, err)
-	if got := fmt.Sprintf("%+v", OmitIncomplete(dir, tree)); got != incomplete {
+	if got := fmt.Sprintf("%+v", ledger.OmitIncomplete(dir, tree)); got != incomplete {
 		v.t.Errorf("got %s, want %s", got, incomplete)
 	}
 	if got := strings.Join(slices.Sorted(maps.Keys(tree)), " "); got != uploaded {
@@ -61,7 +62,7 @@ func TestWeightsAreStillMissingAfterTheVolumeIsCleared(t *testing.T) {
 	v.set("1", "out/config.json")
 	v.set("large", "out/model.pt")
 	v.fetch()
-	must(t, KeepLocalCopies(v.volume.Dir, "."))
+	must(t, ledger.KeepLocalCopies(v.volume.Dir, "."))
 	clear(v.listed)
 	v.set("2", "out/train.log")
 	v.fetch()
@@ -72,10 +73,10 @@ func TestLargeFilesThatAnOlderVersionMentionedAreMissing(t *testing.T) {
 	v := newOutputVolume(t)
 	v.write("out/final/config.json", "1")
 	v.write("out/logs/text", "1")
-	l := newLedger()
+	l := ledger.New()
 	for _, name := range []string{"out/final/weights", "out/logs/big.log"} {
-		l.put("mentioned "+filepath.Join(v.dir, name), record{Stamps: "11000000 1"})
+		l.Put("mentioned "+filepath.Join(v.dir, name), ledger.Record{Stamps: "11000000 1"})
 	}
-	l.save()
+	l.Save()
 	v.wantUpload("logs logs/text", "{Omitted:[final] Missing:[]}")
 }

@@ -33,7 +33,7 @@ func (t *volumeTransfer) warnOfMixtures() {
 		isWeights := weightsDir[name] == dir
 		if !t.isIndependent(name) {
 			hasNewSettings[dir] = hasNewSettings[dir] || !isWeights
-			units[localCopy{record: t.ledger.get(t.to.absolute(name)), name: name}.unit()] = true
+			units[localCopy{Record: t.ledger.Get(t.to.Absolute(name)), name: name}.unit()] = true
 		}
 	}
 	var outdated, orphaned []string
@@ -43,9 +43,9 @@ func (t *volumeTransfer) warnOfMixtures() {
 		}
 		for _, c := range t.saved.weights[dir] {
 			remote, listed := t.listed.files[c.name]
-			isCurrent := listed && (t.isNamed(c.name) || c.isOfVersion(remote.Bytes, remote.Modified))
+			isCurrent := listed && (t.isNamed(c.name) || c.IsOfVersion(remote.Bytes, remote.Modified))
 			switch {
-			case isCurrent || !t.to.exists(c.path):
+			case isCurrent || !t.to.Exists(c.path):
 			case listed && (newSettings || c.isPart()):
 				outdated = append(outdated, c.name)
 			case newSettings:
@@ -79,7 +79,7 @@ func (t *volumeTransfer) isPartlyListed(unit string) bool {
 		if err != nil || e.IsDir() || checkpoint.IsReport(name) {
 			return nil
 		}
-		from := t.ledger.get(t.to.absolute(name)).Source
+		from := t.ledger.Get(t.to.Absolute(name)).Source
 		if info, err := e.Info(); err == nil && from.Depth > 0 && !from.Live {
 			isCovered := len(t.volume.namesFor(name)) > 0 || t.namedWeights[path.Dir(name)]
 			hasUnlisted = hasUnlisted || !isCovered

@@ -2,23 +2,17 @@ package fetch
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"path"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
-	"rcd/cmd/rc/internal/local/realpath"
-	"rcd/internal/text/suggest"
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/staging"
 )
 
 // This file replaces a checkpoint either completely or not at all. All old files are moved away
@@ -26,74 +20,8 @@ import (
 // are first written to a journal, so that this fetch can undo them after an error, and the next
 // fetch can undo them after a crash.
 
-const (
-	// installStage names the staging directory that contains the journal. Its lock ensures that
-	// only one fetch at a time changes the local copy of a volume.
-	installStage = "volume-install"
-	// installDir is the path of that directory.
-	installDir = "." + installStage + partSuffix
-	// journalFile is the path of the journal. It is in a subdirectory, because stage.close ignores
-	// top-level files when it decides whether to keep a staging directory.
-	journalFile = installDir + "/journal/renames"
-	// discardDir receives the replaced files that do not go to the trash.
-	discardDir = installDir + "/old"
-)
-
-// rename is an entry of the journal. The paths are bytes, because JSON strings must be UTF-8.
-type rename struct {
-	From     []byte `json:"from"`
-	To       []byte `json:"to"`
-	Contents string `json:"contents"`
-}
-
-// lockInstall waits until no other fetch is changing the local copy of a volume, and undoes a
-// replacement that a crash has interrupted.
-func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err error) {
-	lock, err := openStage(ctx, t.to.root, installStage, t.noteWaiting)
-	if err != nil {
-		return nil, t.cannotWrite(t.to.root.Name(), err)
-	}
-	unlock = func() { lock.close(!t.to.isMissing(journalFile)) }
-	clear(t.ledger.known)
-	if !t.to.isMissing(journalFile) {
-		if err := t.undoRenames(); err != nil {
-			unlock()
-			return nil, err
-		}
-		t.warn(suggest.Text("an earlier fetch was interrupted while it replaced a checkpoint, so rc undid the replacement"))
-	}
-	// Without a journal, these files are left over from a completed replacement. If they cannot be
-	// deleted, moveAway reports those that are in its way.
-	_ = t.to.root.RemoveAll(discardDir)
-	return unlock, nil
-}
-
-// UndoInterruptedFetch restores the previous checkpoint if a fetch into project was killed while
-// replacing it. Call it before reading the local copy of an output volume, because a partly
-// replaced checkpoint would look like the user's own changes. It returns a warning for the user if
-// it has restored files. It fails if the staging directory belongs to another user, because it then
-// cannot check for a journal.
-func UndoInterruptedFetch(ctx context.Context, project string) (warning string, err error) {
-	switch _, err := os.Lstat(filepath.Join(project, path.Dir(journalFile))); {
-	case meansMissing(err):
-		return "", nil
-	case errors.Is(err, fs.ErrPermission): // only its owner can open the staging directory
-		return "", fmt.Errorf("another user's fetch into this checkout is running or was interrupted, so a checkpoint may be incomplete; "+
-			"try again, or ask the owner of %q to repeat that fetch", filepath.Join(project, installDir))
-	}
-	root, err := os.OpenRoot(realpath.Of(project))
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = root.Close() }()
-	t := &volumeTransfer{transfer: &transfer{Fetcher: &Fetcher{id: "JOB", ledger: newLedger()}, report: &Report{}}}
-	t.to, t.Note = newDestination(ctx, root, t.ledger), func(string) {}
-	unlock, err := t.lockInstall(ctx)
-	if err != nil {
-		return "", err
-	}
-	unlock()
-	return suggest.Join("; ", t.report.Warnings...).String(), nil
+func (t *volumeTransfer) journal() ledger.Journal {
+	return ledger.Journal{JobID: t.id, To: t.to.Target, Ledger: t.ledger, Waiting: t.noteWaiting, Warn: t.warn}
 }
 
 // dropIncomplete leaves each checkpoint unchanged unless all of its listed files have arrived.
@@ -168,13 +96,13 @@ func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
 // replacement is the part of a plan that changes checkpoints.
 type replacement struct {
 	steps   []fetchplan.Step // the writes
-	old     []rename         // the renames that move the old files away before any write
+	old     []ledger.Rename  // the renames that move the old files away before any write
 	trashed []string         // the paths of the old files that go to the trash
 	remains []string         // the paths of the old files that nothing replaces
 }
 
 // install applies a plan, and replaces checkpoints completely or not at all. The caller must hold
-// the lock from lockInstall.
+// the lock from Journal.Lock.
 func (t *volumeTransfer) install(plan fetchplan.Plan) error {
 	change, err := t.planReplacement(plan)
 	if err != nil {
@@ -184,13 +112,13 @@ func (t *volumeTransfer) install(plan fetchplan.Plan) error {
 		t.apply(plan)
 		return nil
 	}
-	journal, before := slices.Clone(change.old), map[string]record{}
+	journal, before := slices.Clone(change.old), map[string]ledger.Record{}
 	for _, step := range change.steps {
 		r := t.results[step.Result]
-		journal = append(journal, rename{[]byte(r.at), []byte(step.To), r.contents})
-		before[step.To] = t.ledger.get(t.to.absolute(step.To))
+		journal = append(journal, ledger.Rename{From: []byte(r.at), To: []byte(step.To), Contents: r.contents})
+		before[step.To] = t.ledger.Get(t.to.Absolute(step.To))
 	}
-	if err := t.writeJournal(journal); err != nil {
+	if err := t.journal().Write(journal); err != nil {
 		return err
 	}
 	if err = t.moveAway(change.old); err == nil {
@@ -200,11 +128,11 @@ func (t *volumeTransfer) install(plan fetchplan.Plan) error {
 		}
 	}
 	if err == nil {
-		err = t.to.root.Remove(journalFile)
+		err = t.journal().Commit()
 	}
 	if err != nil {
 		t.retract(change.steps, before)
-		return errors.Join(err, t.undoRenames())
+		return errors.Join(err, t.journal().Undo())
 	}
 	for _, name := range change.remains {
 		t.forget(name)
@@ -251,168 +179,52 @@ func (t *volumeTransfer) planReplacement(plan fetchplan.Plan) (change replacemen
 		precious[c.path], change.remains = true, append(change.remains, c.path)
 	}
 	for _, name := range slices.Sorted(maps.Keys(precious)) {
-		dir := discardDir
+		dir := ledger.DiscardDir
 		if precious[name] {
-			if err := t.makeBin(&t.report.Trash, trashDir); err != nil {
+			if err := t.makeBin(&t.report.Trash, staging.TrashDir); err != nil {
 				return change, err
 			}
 			dir, change.trashed = t.report.Trash, append(change.trashed, name)
 		}
-		change.old = append(change.old, rename{[]byte(name), []byte(path.Join(dir, name)), t.input.Local[name].Contents})
+		change.old = append(change.old, ledger.Rename{From: []byte(name), To: []byte(path.Join(dir, name)), Contents: t.input.Local[name].Contents})
 	}
 	return change, nil
 }
 
-func (t *volumeTransfer) writeJournal(journal []rename) error {
-	if err := t.to.root.MkdirAll(path.Dir(journalFile), 0o700); err != nil {
-		return err
-	}
-	f, err := t.to.root.OpenFile(journalFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(json.NewEncoder(f).Encode(journal), f.Sync(), f.Close()); err != nil {
-		// If this fails, the next fetch removes the file.
-		_ = t.to.root.Remove(journalFile)
-	}
-	return err
-}
-
 // moveAway performs the renames that move the old checkpoint files out of the way. It fails if a
 // file has changed since the plan was made.
-func (t *volumeTransfer) moveAway(old []rename) error {
+func (t *volumeTransfer) moveAway(old []ledger.Rename) error {
 	for _, m := range old {
 		from, to := string(m.From), string(m.To)
 		if err := t.verify(from, true); err != nil {
 			return fmt.Errorf("%w; fetch again", err)
 		}
-		if t.to.exists(to) {
+		if t.to.Exists(to) {
 			return fmt.Errorf("%q already exists; fetch again", to)
 		}
 		if err := t.to.root.MkdirAll(path.Dir(to), 0o777); err != nil {
 			return err
 		}
-		if err := t.to.move(from, to); err != nil {
+		if err := t.to.Move(from, to); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// retract reverts the bookkeeping for the completed writes among steps, before undoRenames reverts
+// retract reverts the bookkeeping for the completed writes among steps, before Journal.Undo reverts
 // the files themselves. It restores each path's ledger record from before, and removes the path
 // from the report's list of written files.
-func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]record) {
+func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]ledger.Record) {
 	undone := map[string]bool{}
 	for _, step := range steps {
 		r := t.results[step.Result]
 		if r.moved && r.at == step.To {
-			t.ledger.put(t.to.absolute(r.at), before[r.at])
+			t.ledger.Put(t.to.Absolute(r.at), before[r.at])
 			t.report.Bytes -= r.Bytes
 			undone[r.at] = true
 			r.state, r.moved = fetchplan.Missing, false
 		}
 	}
 	t.report.Written = slices.DeleteFunc(t.report.Written, func(name string) bool { return undone[name] })
-}
-
-// undoRenames reverses the journal's completed renames, and then deletes the journal. After an
-// error it keeps the journal, so that the next fetch can finish.
-func (t *volumeTransfer) undoRenames() error {
-	cannotRestore := func(err error) error {
-		return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again, "+
-			"or delete %q to give up the previous checkpoint", err, t.to.absolute(journalFile))
-	}
-	data, err := t.to.root.ReadFile(journalFile)
-	if err != nil {
-		return cannotRestore(err)
-	}
-	var journal []rename
-	if json.Unmarshal(data, &journal) != nil {
-		journal = nil // it was not fully written, so no rename has begun
-	}
-	clear(t.to.dirs)
-	for _, m := range slices.Backward(journal) {
-		if err := t.undoRename(m); err != nil {
-			return cannotRestore(err)
-		}
-	}
-	t.ledger.save()
-	return t.to.root.Remove(journalFile)
-}
-
-// undoRename moves a file back, unless it has changed since the journal was written.
-func (t *volumeTransfer) undoRename(m rename) error {
-	from, to := string(m.From), string(m.To)
-	if t.to.obstacleTo(path.Dir(to)) != "" {
-		return nil // rc never writes through a link, so this file is the user's
-	}
-	if !t.mayRestore(from) {
-		if t.to.exists(to) && !t.to.exists(from) {
-			t.warn(suggest.Textf("rc has no record of %q, so it did not restore that file from %q", from, to))
-		}
-		return nil
-	}
-	_, err := t.to.root.Lstat(from)
-	if err != nil && !meansMissing(err) {
-		return err
-	}
-	// If from exists, the rename normally never happened. A staged file, however, can exist even
-	// though it was installed: a move to another file system was interrupted after the copy, or a
-	// later fetch has downloaded the file again. The installed copy is then deleted.
-	isOccupied := err == nil
-	if isOccupied && !isStaged(from) {
-		return nil
-	}
-	contents, err := t.to.contentsOf(to)
-	switch {
-	case meansMissing(err), errors.Is(err, fs.ErrInvalid): // gone, or neither a file nor a link
-		return nil
-	case err != nil:
-		return err
-	case contents != m.Contents:
-		return nil
-	case isOccupied:
-		return t.to.root.Remove(to)
-	}
-	if err := t.to.makeDirectories(path.Dir(from)); err != nil {
-		return err
-	}
-	if err := t.to.move(to, from); err != nil {
-		return err
-	}
-	t.ledger.refreshChangeTime(t.to.absolute(from))
-	return nil
-}
-
-// refreshChangeTime records the current ctime of the file at an absolute path, so that the next
-// submission does not report it as a local change.
-func (l *ledger) refreshChangeTime(local string) {
-	last := l.get(local)
-	switch {
-	case last.Uploaded.Changed != 0:
-		last.Uploaded.Changed = changeTime(local)
-	case last.Source.Changed != 0:
-		last.Source.Changed = changeTime(local)
-	default:
-		return
-	}
-	l.put(local, last)
-}
-
-// mayRestore reports whether undoRenames may move a file to name, a path from the journal. The path
-// must be in a staging directory, or belong to a file that rc has transferred. A cloned repository
-// can contain a forged journal, which must not be able to direct writes anywhere else.
-func (t *volumeTransfer) mayRestore(name string) bool {
-	isClean := fs.ValidPath(strings.ToValidUTF8(name, "?")) && !strings.Contains(name, `..\`)
-	if !isClean || isStaged(name) {
-		return isClean
-	}
-	return refusal(name) == "" && t.ledger.get(t.to.absolute(name)) != record{}
-}
-
-// isStaged reports whether name is in a staging directory for downloads from a volume.
-func isStaged(name string) bool {
-	top, _, _ := strings.Cut(name, "/")
-	return top == "."+volumeMark+partSuffix || top == "."+largeStage+partSuffix
 }

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/staging"
 )
 
 // withMode calls f while the file or directory at name has the given permissions. They apply to the
@@ -44,7 +47,7 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 		"the journal":             {journalFile, 0},
 		"the journal's directory": {path.Dir(journalFile), listOnly},
 		"the journal's listing":   {path.Dir(journalFile), searchOnly},
-		"an old file":             {trashDir + "/*/out/m/model.pt", 0},
+		"an old file":             {staging.TrashDir + "/*/out/m/model.pt", 0},
 		"a new file":              {"out/m/config.json", 0},
 		"the checkpoint":          {"out/m", listOnly},
 	} {
@@ -54,21 +57,21 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 			v.fetch()
 			v.train("2", "m/config.json", "m/model.pt")
 			v.crashAt("out/m/config.json")
-			v.write(discardDir+"/out/m/optimizer.pt", "1")
+			v.write(ledger.DiscardDir+"/out/m/optimizer.pt", "1")
 
 			names, err := filepath.Glob(filepath.Join(v.dir, fault.pattern))
 			if len(names) != 1 {
 				t.Fatalf("%s matches %q (%v), want one path", fault.pattern, names, err)
 			}
 			withMode(t, names[0], fault.mode, func() {
-				if _, err := UndoInterruptedFetch(t.Context(), v.dir); err == nil {
+				if _, err := ledger.UndoInterruptedFetch(t.Context(), v.dir); err == nil {
 					t.Error("undoing the fetch ignored the error")
 				}
 			})
-			if _, err := os.Stat(filepath.Join(v.dir, discardDir, "out/m/optimizer.pt")); err != nil {
+			if _, err := os.Stat(filepath.Join(v.dir, ledger.DiscardDir, "out/m/optimizer.pt")); err != nil {
 				t.Errorf("an old file was discarded before the recovery finished: %v", err)
 			}
-			_, err = UndoInterruptedFetch(t.Context(), v.dir)
+			_, err = ledger.UndoInterruptedFetch(t.Context(), v.dir)
 			must(t, err)
 			v.wantIn("out/m", "config.json=1 model.pt=1")
 		})
@@ -80,9 +83,9 @@ func TestAReadErrorPostponesTheRecoveryOfACheckpoint(t *testing.T) {
 func TestAnotherUsersInterruptedFetchIsReported(t *testing.T) {
 	v := retrained(t)
 	v.crashAt("out/m/config.json")
-	stage := filepath.Join(v.dir, installDir)
+	stage := filepath.Join(v.dir, ledger.InstallDir)
 	withMode(t, stage, 0, func() {
-		_, err := UndoInterruptedFetch(t.Context(), v.dir)
+		_, err := ledger.UndoInterruptedFetch(t.Context(), v.dir)
 		if err == nil || !strings.Contains(err.Error(), "another user") || !strings.Contains(err.Error(), stage) {
 			t.Errorf("got the error %v, want one that names another user's staging directory", err)
 		}
@@ -90,10 +93,10 @@ func TestAnotherUsersInterruptedFetchIsReported(t *testing.T) {
 }
 
 func TestAFetchNamesTheStageOfAnotherUser(t *testing.T) {
-	for _, id := range []string{installStage, volumeMark} {
+	for _, id := range []string{"volume-install", staging.VolumeMark} {
 		v := newOutputVolume(t)
 		v.train("1", "m/loss.csv")
-		stage := filepath.Join(v.dir, "."+id+partSuffix)
+		stage := filepath.Join(v.dir, "."+id+staging.PartSuffix)
 		must(t, os.Mkdir(stage, 0o700))
 		withMode(t, stage, 0, func() {
 			_, err := v.tryFetch()
@@ -109,9 +112,9 @@ func TestAFetchReportsThatItWaitsForTheInstallLock(t *testing.T) {
 	root, err := os.OpenRoot(v.dir)
 	must(t, err)
 	defer func() { must(t, root.Close()) }()
-	holder, err := openStage(t.Context(), root, installStage, func() {})
+	holder, err := staging.Open(t.Context(), root, "volume-install", func() {})
 	must(t, err)
-	unlock := sync.OnceFunc(func() { holder.close(false) })
+	unlock := sync.OnceFunc(func() { holder.Close(false) })
 	defer time.AfterFunc(10*time.Second, unlock).Stop() // a fetch that waits silently must not hang the test
 
 	var notes []string
@@ -133,9 +136,9 @@ func TestAFetchWithNothingToDownloadRemovesALeftoverInstallStage(t *testing.T) {
 	v := newOutputVolume(t)
 	v.train("1", "m/big.pt")
 	v.fetch("out/m")
-	v.write(discardDir+"/out/m/big.pt", "0")
+	v.write(ledger.DiscardDir+"/out/m/big.pt", "0")
 	v.fetch()
-	if _, err := os.Lstat(filepath.Join(v.dir, installDir)); !meansMissing(err) {
+	if _, err := os.Lstat(filepath.Join(v.dir, ledger.InstallDir)); !staging.MeansMissing(err) {
 		t.Errorf("the staging directory was left behind: %v", err)
 	}
 }
@@ -156,36 +159,4 @@ func TestAFetchFailsIfItCannotDeleteItsJournal(t *testing.T) {
 	must(t, os.Chmod(dir, 0o700))
 	v.fetch("out/m")
 	v.wantIn("out/m", "config.json=2 loss.csv=2 model.pt=2 vae/model.pt=2")
-}
-
-func newStage(t *testing.T) *stage {
-	t.Helper()
-	root, err := os.OpenRoot(t.TempDir())
-	must(t, err)
-	t.Cleanup(func() { _ = root.Close() })
-	s, err := openStage(t.Context(), root, "j-1", func() { t.Fatal("the stage is locked") })
-	must(t, err)
-	return s
-}
-
-func TestAnEmptyStageIsDeletedEvenIfANameIsNotUTF8(t *testing.T) {
-	s := newStage(t)
-	must(t, s.root.MkdirAll(s.of("j-1", "caf\xe9"), 0o700))
-	s.close(true)
-	if _, err := s.root.Lstat(s.name); err == nil {
-		t.Error("the stage was left behind")
-	}
-}
-
-func TestAStageThatCannotBeReadIsKept(t *testing.T) {
-	s := newStage(t)
-	must(t, s.root.Mkdir(s.of("j-1", ""), 0o700))
-	must(t, s.root.WriteFile(s.of("j-1", "model.pt"), []byte("weights"), 0o600))
-	for _, mode := range []fs.FileMode{0, 0o400} {
-		withMode(t, filepath.Join(s.root.Name(), s.of("j-1", "")), mode, func() {
-			if !s.mayHaveFiles() {
-				t.Errorf("with mode %#o, the stage counts as empty", mode)
-			}
-		})
-	}
 }

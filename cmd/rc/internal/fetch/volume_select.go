@@ -7,6 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/staging"
 )
 
 // This file decides which of a volume's listed files to download.
@@ -78,9 +79,9 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 		databases[fetchplan.DatabaseOf(f.Path)] = true
 	}
 	for _, f := range slices.Backward(listed) { // contents before their directory
-		f.JobID = volumeMark
+		f.JobID = staging.VolumeMark
 		r := &result{File: f, name: f.Path}
-		if why := refusal(f.Path); why != "" {
+		if why := staging.Refusal(f.Path); why != "" {
 			t.report.refuse(f, why)
 			continue
 		}
@@ -104,7 +105,7 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 			t.report.Unchanged++
 		case trust:
 			t.report.Unchanged++
-			last := t.ledger.get(t.to.absolute(r.earlier))
+			last := t.ledger.Get(t.to.Absolute(r.earlier))
 			if t.isFinal(r) && last.Contents != "" && !last.Final && t.hasBackup(r) {
 				t.unverified = append(t.unverified, r.name)
 			}
@@ -124,7 +125,7 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 // in the volume or locally. at is the path of its local copy, and databases contains the names for
 // which the volume has a journal.
 func (t *volumeTransfer) isPartOfDatabase(r *result, at string, databases map[string]bool) bool {
-	wasFetched := func(journal string) bool { return t.ledger.get(t.to.absolute(journal)).Contents != "" }
+	wasFetched := func(journal string) bool { return t.ledger.Get(t.to.Absolute(journal)).Contents != "" }
 	return databases[r.name] || fetchplan.DatabaseOf(r.name) != "" || slices.ContainsFunc(fetchplan.Journals(at), wasFetched)
 }
 
@@ -136,7 +137,7 @@ func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
 		return false
 	}
 	edited, automatic := r.earlier != "", t.Limit > 0
-	return (edited || automatic) && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
+	return (edited || automatic) && t.ledger.Get(t.to.Absolute(r.name)).IsOfVersion(r.Bytes, r.Modified)
 }
 
 // dropKnownVersions discards the downloads whose contents equal the version that rc last
@@ -144,12 +145,12 @@ func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
 // change is only local; see changedOnlyLocally.
 func (t *volumeTransfer) dropKnownVersions() {
 	t.results = slices.DeleteFunc(t.results, func(r *result) bool {
-		last := t.ledger.get(t.to.absolute(r.name))
+		last := t.ledger.Get(t.to.Absolute(r.name))
 		if r.state != fetchplan.Staged || r.contents != last.Contents || !t.changedOnlyLocally(r) {
 			return false
 		}
-		last.Submit, last.Final = t.to.submit, t.isFinal(r)
-		t.ledger.put(t.to.absolute(r.name), last)
+		last.Submit, last.Final = t.to.Submit, t.isFinal(r)
+		t.ledger.Put(t.to.Absolute(r.name), last)
 		t.report.Unchanged++
 		return true
 	})

@@ -16,6 +16,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/model"
@@ -115,7 +116,7 @@ func (v *outputVolume) tryFetch(named ...string) (*Report, error) {
 	if v.job != nil {
 		j = *v.job
 	}
-	f := &Fetcher{Options: v.options, id: j.ID, job: &j, origin: job.Place{Dir: v.dir, Mirror: true}, ledger: newLedger()}
+	f := &Fetcher{Options: v.options, id: j.ID, job: &j, origin: job.Place{Dir: v.dir, Mirror: true}, ledger: ledger.New()}
 	f.Here, f.forcesVolumes, f.Note = v.dir, v.options.Force, func(string) {}
 	s := selection{named: named}
 	if len(named) == 0 {
@@ -144,7 +145,7 @@ func (v *outputVolume) tryFetch(named ...string) (*Report, error) {
 				continue
 			}
 			v.downloaded = append(v.downloaded, r.name)
-			staged := t.stage.of(r.JobID, r.Path)
+			staged := t.stage.Of(r.JobID, r.Path)
 			v.write(staged, v.texts[r.Path])
 			must(v.t, root.Chtimes(staged, time.Time{}, v.listed[r.Path].Modified))
 		}
@@ -159,7 +160,7 @@ func TestAVolumeReplacesOnlyWhatRcTransferred(t *testing.T) {
 	v.write("out/edited", "old")
 	v.write("out/mine", "own")
 	tree := filecopy.VolumeTree{"uploaded": {}, "edited": {}, "mine": {HostPath: "/job/out/mine"}}
-	commit := PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, tree)
+	commit := ledger.PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), v.volume.Dir, tree)
 	v.write("out/edited", "own")
 	commit()
 	v.submit("j-100")("out/fetched", "old")

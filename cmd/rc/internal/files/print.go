@@ -14,19 +14,10 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
-
-// Quoted makes a path safe to print. A path that contains control characters or could be misread is
-// returned as a quoted Go string.
-func Quoted(name string) string {
-	quoted := strconv.Quote(name)
-	if quoted[1:len(quoted)-1] != name || strings.TrimSpace(name) != name || strings.Contains(name, " -> ") {
-		return quoted
-	}
-	return name
-}
 
 // Print writes the list in the given -o format. On a terminal, long paths are truncated on the
 // left.
@@ -35,9 +26,9 @@ func (l *List) Print(w io.Writer, output string, now time.Time) error {
 		return nil
 	}
 	room := table.PageOf(w).Cols - len("999.9 MB  MODIFIED  ")
-	listing := table.Listing[File]{Name: func(f File) string { return Quoted(f.Path) }}
+	listing := table.Listing[File]{Name: func(f File) string { return localpath.Quoted(f.Path) }}
 	if l.job == nil {
-		listing.Name = func(f File) string { return f.JobID + ":" + Quoted(f.Path) }
+		listing.Name = func(f File) string { return f.JobID + ":" + localpath.Quoted(f.Path) }
 		listing.Columns = []table.Column[File]{{Heading: "JOB", Cell: func(f File) string { return f.JobID }}}
 		if n := len(l.Files); n > 0 {
 			room -= len(l.Files[n-1].JobID + "  ")
@@ -50,7 +41,7 @@ func (l *List) Print(w io.Writer, output string, now time.Time) error {
 		{Heading: "BYTES", In: table.WideOnly, Cell: func(f File) string { return strconv.FormatInt(f.Bytes, 10) }},
 		{Heading: "MODIFIED", In: table.WideOnly, Cell: func(f File) string { return human.FullTime(&f.Modified) }},
 		{Heading: "WHERE", In: table.WideOnly, Cell: func(f File) string { return human.FirstOf(f.Host, "controllers") }},
-		{Heading: "PATH", In: table.WideOnly, Cell: func(f File) string { return Quoted(f.Path) + f.arrow() }},
+		{Heading: "PATH", In: table.WideOnly, Cell: func(f File) string { return localpath.Quoted(f.Path) + f.arrow() }},
 	}...)
 	return listing.Print(w, output, l.Files, l)
 }
@@ -68,7 +59,7 @@ func (f *File) age(now time.Time) string {
 
 // shown returns the path, truncated on the left to n characters, followed by any symlink target.
 func (f *File) shown(n int) string {
-	name := Quoted(f.Path)
+	name := localpath.Quoted(f.Path)
 	if count := utf8.RuneCountInString(name); count > n {
 		name = "…" + string([]rune(name)[count-n+1:])
 	}
@@ -79,7 +70,7 @@ func (f *File) arrow() string {
 	if f.Target == "" {
 		return ""
 	}
-	return " -> " + Quoted(f.Target)
+	return " -> " + localpath.Quoted(f.Target)
 }
 
 // Summary describes the results' size, location and expiration date, or explains why there are
@@ -153,7 +144,7 @@ func (l *List) CopyHint() string {
 	if l.job == nil || len(l.Files) == 0 || path.Clean(l.job.Cwd) == "." {
 		return ""
 	}
-	return fmt.Sprintf("these paths are relative to the job's directory, but rc cp paths are relative to %s", Quoted(l.job.Cwd))
+	return fmt.Sprintf("these paths are relative to the job's directory, but rc cp paths are relative to %s", localpath.Quoted(l.job.Cwd))
 }
 
 // maxWarnings is the number of warnings that ShortWarnings retains when it truncates the list.

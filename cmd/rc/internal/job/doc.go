@@ -6,5 +6,5 @@
 // as Event values. An operation that gives up returns an *Aborted, which describes the state in
 // which it left the job.
 //
-// Start with tracker.go and submit.go. To submit a job, get a tracker from package submit.
+// Start with tracker.go and submit.go.
 package job

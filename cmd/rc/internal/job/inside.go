@@ -17,9 +17,9 @@ import (
 	"rcd/wire"
 )
 
-// RunInside implements submit.Tracker.RunInside. Like Submit, it is not a method.
-func RunInside(r *Tracker, ledger Ledger, name string, noWait bool, o client.SubmitOptions, run func(client.SubmitOptions) error) error {
-	r.ledger = ledger
+// RunInside runs a job inside a hold or another job. name is its ID or its device. run submits
+// and follows the job.
+func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, run func(client.SubmitOptions) error) error {
 	unresolved := o
 	unresolved.Hold = name
 	if err := cmp.Or(r.checkResultsCwd(o), unresolved.Validate()); err != nil { // before the wait for the hold

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/worktree"
@@ -42,7 +43,7 @@ func (r *Tracker) syncedUpload(tree *worktree.Tree) *upload {
 		at, found := changed[name]
 		return found && j.Dir == tree.Dir && at < j.Sent.UnixNano()
 	}
-	return &upload{dir: tree.Dir, generated: r.ledger.FetchedFiles(tree), sentTo: sentTo}
+	return &upload{dir: tree.Dir, generated: ledger.FetchedFiles(tree), sentTo: sentTo}
 }
 
 // inputs returns the generated files that a job may depend on, sorted.

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
 	"rcd/internal/text/suggest"
@@ -149,7 +150,7 @@ func (d *download) answer() (*Answer, error) {
 	}
 	text := human.Clean(r.Summary())
 	if r.Directory != "" {
-		text += ". The results are in " + files.Quoted(r.Directory)
+		text += ". The results are in " + localpath.Quoted(r.Directory)
 	}
 	var warnings []suggest.Message
 	for _, m := range slices.Concat(r.Warnings, r.Notes()) {

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -129,7 +130,7 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	case err != nil:
 		return err
 	}
-	a.Message = fmt.Sprintf("%s of job %s has %s", files.Quoted(path), list.ID, textfmt.Count(len(data), "byte"))
+	a.Message = fmt.Sprintf("%s of job %s has %s", localpath.Quoted(path), list.ID, textfmt.Count(len(data), "byte"))
 	a.picture, err = convert(data)
 	switch {
 	case err != nil:

@@ -16,7 +16,6 @@ import (
 	"rcd/cmd/rc/internal/cli/joboption"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -281,7 +280,7 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 
 // start submits a job or an array, passes its ID to placed, and then copies its files if the cluster cannot store
 // them. deferred: an array has stored files or dependencies, so the call need not wait while it is queued.
-func (o *order) start(r submit.Tracker, request client.SubmitOptions, deferred bool, placed func(id string)) error {
+func (o *order) start(r *job.Tracker, request client.SubmitOptions, deferred bool, placed func(id string)) error {
 	if err := r.Submit(r.Complete(request)); err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"rcd/cmd/rc/internal/cli/config"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -165,8 +164,8 @@ func (t *Tools) cluster(n *notes) job.Cluster {
 }
 
 // track returns a tracker for a job of the user.
-func (t *Tools) track(ctx context.Context, n *notes) submit.Tracker {
-	r := submit.New(ctx, t.cluster(n), t.conf.Submitter)
+func (t *Tools) track(ctx context.Context, n *notes) *job.Tracker {
+	r := t.cluster(n).Track(ctx, t.conf.Submitter)
 	r.Detached = true // a job outlives the call
 	r.Elsewhere, r.Tool = true, true
 	return r

@@ -13,7 +13,6 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
-	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/auth/jobtoken"
 	"rcd/internal/auth/login"
 	"rcd/internal/text/suggest"
@@ -68,7 +67,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t := submit.New(ctx, cluster, cluster.Config.Submitter)
+	t := cluster.Track(ctx, cluster.Config.Submitter)
 	if err := r.submit(ctx, s, t, o); err != nil {
 		return err
 	}
@@ -128,7 +127,7 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 }
 
 // submit submits the job or the array with a tracker.
-func (r *submission) submit(ctx context.Context, s *sbatchSettings, t submit.Tracker, o client.SubmitOptions) error {
+func (r *submission) submit(ctx context.Context, s *sbatchSettings, t *job.Tracker, o client.SubmitOptions) error {
 	t.Files, t.Members = r.sync, r.members()
 	t.Detached = !s.has("wait")
 	t.LocalPackages = s.has("local-packages")
@@ -166,7 +165,7 @@ func (r *submission) submit(ctx context.Context, s *sbatchSettings, t submit.Tra
 }
 
 // aboveCeiling returns the error for a time limit that no matching device allows, with the highest one that does.
-func aboveCeiling(t submit.Tracker, o client.SubmitOptions, rejection error) error {
+func aboveCeiling(t *job.Tracker, o client.SubmitOptions, rejection error) error {
 	e, err := t.Explain(client.ExplainOptions{Selector: o.Selector, NoGPU: o.NoGPU, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs})
 	if err != nil {
 		return rejection
@@ -183,7 +182,7 @@ func aboveCeiling(t submit.Tracker, o client.SubmitOptions, rejection error) err
 }
 
 // followBatch prints the number of what was submitted. With wait, it then returns the exit code.
-func (c *Call) followBatch(ctx context.Context, t submit.Tracker, parsable, wait bool) error {
+func (c *Call) followBatch(ctx context.Context, t *job.Tracker, parsable, wait bool) error {
 	var id string
 	if t.Array != nil {
 		id = t.Array.ID
@@ -233,7 +232,7 @@ func (c *Call) followBatch(ctx context.Context, t submit.Tracker, parsable, wait
 }
 
 // awaitBatch waits for the end of a job, or of all members of an array, and returns them.
-func awaitBatch(ctx context.Context, t submit.Tracker) (_ []*wire.JobView, err error) {
+func awaitBatch(ctx context.Context, t *job.Tracker) (_ []*wire.JobView, err error) {
 	if t.Array == nil {
 		if t.Job, err = t.Client.WaitTerminal(ctx, t.Job.ID, 0); err != nil {
 			return nil, err

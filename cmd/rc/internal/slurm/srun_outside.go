@@ -15,7 +15,6 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/submit"
 	"rcd/internal/text/suggest"
 )
 
@@ -27,13 +26,13 @@ type Foreground struct {
 	Stdin    bool // the tasks read stdin
 	Quiet    bool // print nothing about the wait in the queue
 	// Submit submits the job with a tracker of Cluster.
-	Submit func(context.Context, submit.Tracker, client.SubmitOptions) error
+	Submit func(context.Context, *job.Tracker, client.SubmitOptions) error
 	// SetStderr redirects the messages of srun, such as those about its connection. Call it before Submit.
 	SetStderr func(io.Writer)
 }
 
 // Prepare sets the session, the input and the events of the tracker of the job, and returns the options for Submit.
-func (f *Foreground) Prepare(t submit.Tracker) client.SubmitOptions {
+func (f *Foreground) Prepare(t *job.Tracker) client.SubmitOptions {
 	o := f.Options
 	t.Exec, t.FirstRank = true, true
 	if f.Quiet {
@@ -163,7 +162,7 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 		return err
 	}
 	defer cluster.Client.Close()
-	send := func(ctx context.Context, t submit.Tracker, o client.SubmitOptions) error {
+	send := func(ctx context.Context, t *job.Tracker, o client.SubmitOptions) error {
 		err := r.submit(ctx, s, t, o)
 		if err == nil && !step.Quiet {
 			c.reportChanges(s, r)

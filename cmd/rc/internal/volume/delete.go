@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/filecopy"
 	"rcd/internal/text/suggest"
 	"rcd/model"
@@ -120,13 +120,13 @@ func (s *Session) deleteFiles(ctx context.Context, d *deletion) (deleted []strin
 
 // deletePath deletes one path on all hosts, and reports whether any had it.
 func (s *Session) deletePath(ctx context.Context, d *deletion, below string) (found bool, _ error) {
-	if err := fetch.KeepLocalCopies(d.dir, below); err != nil {
+	if err := ledger.KeepLocalCopies(d.dir, below); err != nil {
 		return false, err
 	}
 	// Call KeepLocalCopies again after the deletion, to protect files that were being downloaded in
 	// the meantime. Its error can be ignored, because the first call protects all earlier
 	// downloads.
-	defer func() { _ = fetch.KeepLocalCopies(d.dir, below) }()
+	defer func() { _ = ledger.KeepLocalCopies(d.dir, below) }()
 	for _, host := range d.entry.Hosts {
 		err := s.Cluster.Client.AuditVolumeClearing(ctx, host, wire.VolumeClearing{Submitter: s.Submitter, Dir: d.dir, Path: below})
 		if err != nil && ctx.Err() == nil {

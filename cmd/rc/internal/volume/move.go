@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
@@ -182,7 +182,7 @@ func (m *mover) forgetTransfers(ctx context.Context, dir string) error {
 	if err := store.ForgetManifest(dir); err != nil {
 		return err
 	}
-	return fetch.KeepLocalCopies(dir, ".")
+	return ledger.KeepLocalCopies(dir, ".")
 }
 
 // switchOver makes the target's copy the only one that jobs can use.

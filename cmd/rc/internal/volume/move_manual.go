@@ -7,7 +7,7 @@ import (
 	"path"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/filecopy"
 	"rcd/internal/text/suggest"
 )
@@ -78,7 +78,7 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	old, err := a.readCopy(ctx, oldHost, dir)
 	if err != nil { // a lost host must not prevent the move
 		a.Warn(suggest.Of(err).Within("cannot check whether the previous copy has newer files: ", ""))
-		return cmp.Or(context.Cause(ctx), fetch.KeepLocalCopies(dir, "."))
+		return cmp.Or(context.Cause(ctx), ledger.KeepLocalCopies(dir, "."))
 	}
 	if !old.Added {
 		return nil

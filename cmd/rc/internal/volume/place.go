@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/filecopy"
@@ -204,7 +204,7 @@ func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
 			return "", err
 		}
 	}
-	if err := fetch.KeepLocalCopies(v.Dir, "."); err != nil {
+	if err := ledger.KeepLocalCopies(v.Dir, "."); err != nil {
 		return "", err
 	}
 	// Do this even for an entry that names a directory, because the state may have a location from

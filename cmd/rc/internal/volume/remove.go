@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/internal/files/volumedir"
 	"rcd/internal/text/suggest"
@@ -369,13 +369,13 @@ func (s *Session) checkoutsUsing(dir string) (facts []string) {
 // deleteOnHost asks a host to delete a directory, and waits until it has finished.
 func (s *Session) deleteOnHost(ctx context.Context, r StoredRow) error {
 	if r.isCurrent() {
-		if err := fetch.KeepLocalCopies(r.VolumeDir, "."); err != nil {
+		if err := ledger.KeepLocalCopies(r.VolumeDir, "."); err != nil {
 			return err
 		}
 		// Call KeepLocalCopies again after the deletion, to protect files that were being
 		// downloaded in the meantime. Its error can be ignored, because the first call protects all
 		// earlier downloads.
-		defer func() { _ = fetch.KeepLocalCopies(r.VolumeDir, ".") }()
+		defer func() { _ = ledger.KeepLocalCopies(r.VolumeDir, ".") }()
 	}
 	for first := true; ; first = false {
 		deletion, err := s.Cluster.Client.DeleteVolume(ctx, r.Host, wire.DeleteVolumeRequest{Submitter: s.Submitter, Dir: r.Dir, Account: r.Account})

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/files/filename"
@@ -120,7 +120,7 @@ func (y *outputSyncer) listLocal(ctx context.Context) (err error) {
 		return err
 	}
 	y.files = y.local.files
-	for _, name := range fetch.ConflictCopies(y.localPath(y.volume.Path), y.files) {
+	for _, name := range ledger.ConflictCopies(y.localPath(y.volume.Path), y.files) {
 		delete(y.files, name)
 	}
 	maps.DeleteFunc(y.files, func(name string, _ filecopy.VolumeEntry) bool { return filename.IsDesktopMetadata(name) })
@@ -369,7 +369,7 @@ func (y *outputSyncer) syncPathsOn(ctx context.Context, host string, approved *f
 
 // applyPaths carries out the plans, and then records that both sides have the same files.
 func (y *outputSyncer) applyPaths(ctx context.Context) (synced []failure.SyncedCopy, _ error) {
-	commit := fetch.PrepareSync(ctx, y.localPath(y.volume.Path), y.volume.Dir, y.paths, y.source.Tree)
+	commit := ledger.PrepareSync(ctx, y.localPath(y.volume.Path), y.volume.Dir, y.paths, y.source.Tree)
 	for _, p := range y.plans {
 		_, sent, err := y.syncPathsOn(ctx, p.host, &p.SyncPlan)
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/filecopy"
 	"rcd/internal/files/worktree"
 	"rcd/internal/text/suggest"
@@ -35,7 +35,7 @@ type upload struct {
 // listUpload lists the local directory at a mount point. It includes ignored files, but skips
 // credentials, as rc does when it submits a job. Call confirmUpload before sending anything.
 func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, error) {
-	if warning, err := fetch.UndoInterruptedFetch(ctx, s.File.Root); err != nil {
+	if warning, err := ledger.UndoInterruptedFetch(ctx, s.File.Root); err != nil {
 		return nil, err
 	} else if warning != "" {
 		s.Warn(suggest.Text(warning))
@@ -95,7 +95,7 @@ func (a *adder) omitIncomplete(planned *seed) {
 	if planned.local.dir == "" {
 		return
 	}
-	found := fetch.OmitIncomplete(planned.local.dir, planned.tree)
+	found := ledger.OmitIncomplete(planned.local.dir, planned.tree)
 	if len(found.Omitted) > 0 {
 		a.Warn(suggest.Textf("the new volume has no checkpoint in %s, because the weights are not on this machine; of the files there, only logs and metrics are uploaded", a.quotedPaths(found.Omitted)))
 	}

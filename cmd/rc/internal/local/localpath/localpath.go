@@ -3,6 +3,8 @@ package localpath
 import (
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 )
 
 // Exists reports whether there is a file, a directory or a symlink at path.
@@ -55,4 +57,14 @@ func UpToRepository(dir string) []string {
 		return UpTo(dir, root)
 	}
 	return []string{dir}
+}
+
+// Quoted makes a path safe to print. A path that contains control characters or could be misread is
+// returned as a quoted Go string.
+func Quoted(name string) string {
+	quoted := strconv.Quote(name)
+	if quoted[1:len(quoted)-1] != name || strings.TrimSpace(name) != name || strings.Contains(name, " -> ") {
+		return quoted
+	}
+	return name
 }

@@ -1,7 +1,6 @@
-package fetch
+package ledger
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -49,18 +48,8 @@ func newLedgerFiles() ledgerFiles {
 	return l
 }
 
-// markCheckout gives the project a checkout ID, so that its records are stored in the checkout. A
-// project lacks an ID if its jobs specify their output volumes only with --volume. After an error,
-// the records stay in the cache.
-func (f *Fetcher) markCheckout(ctx context.Context) {
-	if id, _ := worktree.CheckoutID(f.origin.Dir); id != "" || !f.job.Volumes.HasOutputs() {
-		return
-	}
-	if store, err := f.cluster.VolumeState(ctx, f.job.Submitter); err == nil {
-		_ = store.UpdateCheckout(ctx, f.origin.Dir, func(*volumestate.Checkout) {})
-		clear(f.ledger.checkouts)
-	}
-}
+// ForgetCheckouts makes the ledger look for checkouts again. Call it after one has received an ID.
+func (l *Ledger) ForgetCheckouts() { clear(l.checkouts) }
 
 // storesOf returns the stores of the checkouts that contain an absolute directory, innermost first.
 func (l ledgerFiles) storesOf(dir string) []recordStore {

@@ -1,4 +1,4 @@
-package fetch
+package ledger
 
 import (
 	"context"
@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
@@ -30,26 +30,28 @@ import (
 // maxSyncPaths keeps a suggested command short.
 const maxSyncPaths = 8
 
-// outputDir is the local directory of an output volume.
-type outputDir struct {
-	ledger  *ledger
+// OutputDir is the local directory of an output volume.
+type OutputDir struct {
+	ledger  *Ledger
 	dir     string          // absolute; its parents are not symlinks
 	volume  string          // model.Volume.Dir
 	emptied map[string]bool // caches isEmptied, by relative path
 }
 
-func openOutputDir(dir, volume string) outputDir {
+func openOutputDir(dir, volume string) OutputDir {
 	if parent, err := filepath.EvalSymlinks(filepath.Dir(dir)); err == nil {
 		dir = filepath.Join(parent, filepath.Base(dir))
 	}
-	return outputDir{ledger: newLedger(), dir: dir, volume: volume, emptied: map[string]bool{}}
+	return New().OutputDir(dir, volume)
 }
 
-func (t *volumeTransfer) outputDir() outputDir {
-	return outputDir{ledger: t.ledger, dir: t.to.absolute(t.volume.Path), volume: t.volume.Dir, emptied: map[string]bool{}}
+// OutputDir returns the local directory of the output volume whose model.Volume.Dir is volume. dir
+// is absolute, and its parents are not symlinks. The result caches what it finds on disk.
+func (l *Ledger) OutputDir(dir, volume string) OutputDir {
+	return OutputDir{ledger: l, dir: dir, volume: volume, emptied: map[string]bool{}}
 }
 
-func (c outputDir) absolute(name string) string {
+func (c OutputDir) absolute(name string) string {
 	return filepath.Join(c.dir, filepath.FromSlash(name))
 }
 
@@ -90,11 +92,11 @@ func CheckOutputs(ctx context.Context, project, dir, volume string, list localch
 
 // isReplaced reports whether the user has written a local file of which the volume has another
 // version. Logs, plots and metrics do not count, because jobs do not continue from them.
-func (c outputDir) isReplaced(e worktree.Entry) bool {
+func (c OutputDir) isReplaced(e worktree.Entry) bool {
 	if checkpoint.IsReport(e.Path) {
 		return false
 	}
-	last := c.ledger.get(c.absolute(e.Path))
+	last := c.ledger.Get(c.absolute(e.Path))
 	if last.hasLocalVersion(e.Size, e.Modified) && !last.wasRestored(e.Changed) {
 		return false
 	}
@@ -108,15 +110,15 @@ func (c outputDir) isReplaced(e worktree.Entry) bool {
 }
 
 // volumeHas reports whether a transfer or a listing has shown that the volume has a file.
-func (c outputDir) volumeHas(name string) bool {
+func (c OutputDir) volumeHas(name string) bool {
 	if _, isListed := c.listed(name); isListed {
 		return true
 	}
 	dir, base := path.Split(name)
-	for _, local := range []string{name, dir + fetchplan.Candidate(base, volumeMark, 1)} {
-		last := c.ledger.get(c.absolute(local))
+	for _, local := range []string{name, dir + fetchplan.Candidate(base, staging.VolumeMark, 1)} {
+		last := c.ledger.Get(c.absolute(local))
 		wasDownloaded := last.Source.Dir == c.volume && !last.Source.Reported
-		if last.Uploaded != (upload{}) || (wasDownloaded && !c.ledger.wasClearedAfter(c.volume, name, last.At)) {
+		if last.Uploaded != (Upload{}) || (wasDownloaded && !c.ledger.WasClearedAfter(c.volume, name, last.At)) {
 			return true
 		}
 	}
@@ -125,9 +127,9 @@ func (c outputDir) volumeHas(name string) bool {
 
 // hasOnlyAnotherMode reports whether chmod explains the new ctime of a weights file. That is not
 // assumed if the volume has a newer version, because the file may then be a restored backup.
-func (c outputDir) hasOnlyAnotherMode(e worktree.Entry, last record) bool {
+func (c OutputDir) hasOnlyAnotherMode(e worktree.Entry, last Record) bool {
 	mode := last.Uploaded.Mode
-	if stamps := strings.Fields(last.Stamps); mode == "" && len(stamps) > 4 { // see stampsOf
+	if stamps := strings.Fields(last.Stamps); mode == "" && len(stamps) > 4 { // see Record.Stamps
 		mode = stamps[4]
 	}
 	info, err := os.Lstat(c.absolute(e.Path))
@@ -135,17 +137,17 @@ func (c outputDir) hasOnlyAnotherMode(e worktree.Entry, last record) bool {
 		return false
 	}
 	listed, isListed := c.listed(e.Path)
-	return !isListed || last.isOfVersion(listed.Size, time.Unix(0, listed.Listed.Modified))
+	return !isListed || last.IsOfVersion(listed.Size, time.Unix(0, listed.Listed.Modified))
 }
 
 // hasLocalVersion reports whether the local file had this size and modification time right after it
 // was last downloaded or uploaded.
-func (r record) hasLocalVersion(size, modified int64) bool {
+func (r Record) hasLocalVersion(size, modified int64) bool {
 	version := fmt.Sprint(size, modified)
-	if r.Uploaded != (upload{}) {
+	if r.Uploaded != (Upload{}) {
 		return r.Uploaded.Version == version
 	}
-	stamps := strings.Fields(r.Stamps) // see stampsOf
+	stamps := strings.Fields(r.Stamps) // see Record.Stamps
 	return len(stamps) > 3 && stamps[0]+" "+stamps[3] == version
 }
 
@@ -153,17 +155,17 @@ func (r record) hasLocalVersion(size, modified int64) bool {
 // cp -a or mv, which preserve the modification time but not the ctime. changed is the file's
 // current ctime. Restored weights count as a local change even if they equal the last download,
 // because a job may have replaced the volume's version since.
-func (r record) wasRestored(changed int64) bool {
+func (r Record) wasRestored(changed int64) bool {
 	transferred := r.Source.Changed
-	if r.Uploaded != (upload{}) {
+	if r.Uploaded != (Upload{}) {
 		transferred = r.Uploaded.Changed
 	}
 	return transferred != 0 && transferred != changed
 }
 
-// changeTime returns the ctime of the file at an absolute path, for wasRestored. It returns 0 for
+// ChangeTime returns the ctime of the file at an absolute path, for wasRestored. It returns 0 for
 // logs, plots and metrics, and after an error.
-func changeTime(local string) int64 {
+func ChangeTime(local string) int64 {
 	if checkpoint.IsReport(filepath.Base(local)) {
 		return 0
 	}
@@ -179,31 +181,11 @@ func changeTime(local string) int64 {
 	return stamp.Changed
 }
 
-// forgetRemovedWeights drops the ledger record of each weights file that is missing locally and has
-// a different version in the volume. The user may have moved the file's directory away, and may
-// later move it back. That leaves the file's ctime unchanged, so wasRestored would not notice.
-// Without a record, the returning file counts as a local change.
-func (t *volumeTransfer) forgetRemovedWeights(listed []files.File) {
-	for _, f := range listed {
-		if f.Mode.IsDir() || !checkpoint.IsWeights(f.Path, f.Bytes) {
-			continue
-		}
-		local := t.to.absolute(f.Path)
-		last := t.ledger.get(local)
-		if last == (record{}) || last.isOfVersion(f.Bytes, f.Modified) {
-			continue
-		}
-		if _, err := os.Lstat(local); os.IsNotExist(err) {
-			t.ledger.put(local, record{})
-		}
-	}
-}
-
 // hasTransferredContents reports whether a small file still has the contents of its last transfer,
 // although its time may have changed, for example through cp -r.
-func (c outputDir) hasTransferredContents(e worktree.Entry, last record) bool {
+func (c OutputDir) hasTransferredContents(e worktree.Entry, last Record) bool {
 	transferred := last.Contents
-	if last.Uploaded != (upload{}) {
+	if last.Uploaded != (Upload{}) {
 		transferred = last.Uploaded.Contents
 	}
 	if transferred == "" || e.Size > checkpoint.SmallFile {
@@ -220,14 +202,14 @@ func (c outputDir) hasTransferredContents(e worktree.Entry, last record) bool {
 
 // isConflictCopy reports whether name is a file such as loss.volume.png, in which a fetch has saved
 // the volume's version because it conflicted with the local file.
-func (c outputDir) isConflictCopy(name string) bool {
-	if last := c.ledger.get(c.absolute(name)); last != (record{}) {
+func (c OutputDir) isConflictCopy(name string) bool {
+	if last := c.ledger.Get(c.absolute(name)); last != (Record{}) {
 		return last.Source.Name != ""
 	}
 	// Without a record, require a name such as loss.volume.png next to an existing loss.png.
 	dir, base := path.Split(name)
-	original := strings.Replace(base, "."+volumeMark, "", 1)
-	if original == base || fetchplan.Candidate(original, volumeMark, 1) != base {
+	original := strings.Replace(base, "."+staging.VolumeMark, "", 1)
+	if original == base || fetchplan.Candidate(original, staging.VolumeMark, 1) != base {
 		return false
 	}
 	_, err := os.Lstat(c.absolute(dir + original))
@@ -240,7 +222,7 @@ func (c outputDir) isConflictCopy(name string) bool {
 // directory, because the rest of that checkpoint in the volume may come from another run. The
 // exception is the volume's root, which contains too many unrelated files. For weights in the root,
 // syncPaths adds only the files from companionsInRoot.
-func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
+func (c OutputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 	isCheckpoint := map[string]bool{".": false}
 	for _, e := range changed {
 		dir := path.Dir(e.Path)
@@ -271,7 +253,7 @@ func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 
 // companionsInRoot returns the small files in the volume's root directory that belong with the
 // weights there, such as config.json. It includes only files that rc has transferred before.
-func (c outputDir) companionsInRoot() (names []string) {
+func (c OutputDir) companionsInRoot() (names []string) {
 	// An error only makes the suggested command less complete.
 	entries, _ := os.ReadDir(c.dir)
 	for _, e := range entries {
@@ -279,7 +261,7 @@ func (c outputDir) companionsInRoot() (names []string) {
 		if err != nil || e.IsDir() || checkpoint.IsReport(e.Name()) || checkpoint.IsWeights(e.Name(), info.Size()) {
 			continue
 		}
-		if last := c.ledger.get(c.absolute(e.Name())); last != (record{}) && !last.Source.Live && !c.isConflictCopy(e.Name()) {
+		if last := c.ledger.Get(c.absolute(e.Name())); last != (Record{}) && !last.Source.Live && !c.isConflictCopy(e.Name()) {
 			names = append(names, e.Name())
 		}
 	}
@@ -305,7 +287,7 @@ func outermost(paths []string) []string {
 
 // isCheckpoint reports whether a directory contains weights and at least one other file, not
 // counting logs, plots and metrics (see checkpoint.IsReport).
-func (c outputDir) isCheckpoint(dir string) bool {
+func (c OutputDir) isCheckpoint(dir string) bool {
 	// An error only makes the suggested command less complete.
 	entries, _ := os.ReadDir(c.absolute(dir))
 	parts, hasWeights := 0, false
@@ -340,7 +322,7 @@ func ConflictCopies(dir string, tree filecopy.VolumeTree) (names []string) {
 // marked as fetched by name.
 func PrepareSync(ctx context.Context, dir, volume string, paths []string, tree filecopy.VolumeTree) (commit func()) {
 	c := openOutputDir(dir, volume)
-	uploads := map[string]upload{}
+	uploads := map[string]Upload{}
 	// Ignore errors, because a file without a record is merely treated as the user's own.
 	if root, err := os.OpenRoot(dir); err == nil {
 		defer func() { _ = root.Close() }()
@@ -356,7 +338,7 @@ func PrepareSync(ctx context.Context, dir, volume string, paths []string, tree f
 	return func() {
 		for name, u := range uploads {
 			local := c.absolute(name)
-			naming := c.ledger.get(local).Source.naming()
+			naming := c.ledger.Get(local).Source.Naming()
 			if !checkpoint.IsReport(name) {
 				naming.Named, naming.Part = true, !slices.Contains(paths, name)
 			}
@@ -367,9 +349,9 @@ func PrepareSync(ctx context.Context, dir, volume string, paths []string, tree f
 			}
 			// Discard the details of the last download, because the volume no longer has that
 			// version.
-			c.ledger.put(local, record{Uploaded: u, Source: naming})
+			c.ledger.Put(local, Record{Uploaded: u, Source: naming})
 			c.rememberUpload(name, tree[name])
 		}
-		c.ledger.save()
+		c.ledger.Save()
 	}
 }

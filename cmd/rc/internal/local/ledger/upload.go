@@ -1,4 +1,4 @@
-package fetch
+package ledger
 
 import (
 	"context"
@@ -10,33 +10,34 @@ import (
 	"strings"
 	"time"
 
+	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/filecopy"
 )
 
-// upload is the version of a local file that rc volume add has copied into a volume.
-type upload struct {
-	Version  string `json:"version"`            // see versionOf
+// Upload is the version of a local file that rc volume add has copied into a volume.
+type Upload struct {
+	Version  string `json:"version"`            // see VersionOf
 	Contents string `json:"contents,omitempty"` // omitted for a large file, to avoid reading it twice
-	Changed  int64  `json:"changed,omitempty"`  // see changeTime
+	Changed  int64  `json:"changed,omitempty"`  // see ChangeTime
 	Mode     string `json:"mode,omitempty"`
 }
 
-// versionOf encodes a size and modification time. The format must match the start of record.Stamps.
-func versionOf(size int64, modified time.Time) string { return fmt.Sprint(size, modified.UnixNano()) }
+// VersionOf encodes a size and modification time. The format must match the start of Record.Stamps.
+func VersionOf(size int64, modified time.Time) string { return fmt.Sprint(size, modified.UnixNano()) }
 
-// isOfVersion reports whether the last transfer of a file, in either direction, had this size and time.
-func (r record) isOfVersion(size int64, modified time.Time) bool {
-	version := versionOf(size, modified)
+// IsOfVersion reports whether the last transfer of a file, in either direction, had this size and time.
+func (r Record) IsOfVersion(size int64, modified time.Time) bool {
+	version := VersionOf(size, modified)
 	return r.Uploaded.Version == version || strings.HasPrefix(r.Stamps, version+" ")
 }
 
-// matches reports whether a local file is still as it was uploaded.
-func (u upload) matches(info fs.FileInfo, contents string) bool {
+// Matches reports whether a local file is still as it was uploaded.
+func (u Upload) Matches(info fs.FileInfo, contents string) bool {
 	if u.Contents != "" {
 		return u.Contents == contents
 	}
-	return u.Version == versionOf(info.Size(), info.ModTime())
+	return u.Version == VersionOf(info.Size(), info.ModTime())
 }
 
 // PrepareUpload notes the local files that filecopy.SeedVolume will upload from the absolute path
@@ -44,7 +45,7 @@ func (u upload) matches(info fs.FileInfo, contents string) bool {
 // these versions.
 // Errors are ignored, because an unrecorded file only counts as the user's own.
 func PrepareUpload(ctx context.Context, dir, volume string, tree filecopy.VolumeTree) (commit func()) {
-	uploads := map[string]upload{}
+	uploads := map[string]Upload{}
 	dir, _ = filepath.EvalSymlinks(dir)
 	if root, err := os.OpenRoot(dir); err == nil {
 		defer func() { _ = root.Close() }()
@@ -65,22 +66,22 @@ func PrepareUpload(ctx context.Context, dir, volume string, tree filecopy.Volume
 	return func() {
 		c := openOutputDir(dir, volume)
 		for name, u := range uploads {
-			r := c.ledger.get(c.absolute(name))
-			r.Uploaded, r.Source = u, r.Source.naming()
-			c.ledger.put(c.absolute(name), r)
+			r := c.ledger.Get(c.absolute(name))
+			r.Uploaded, r.Source = u, r.Source.Naming()
+			c.ledger.Put(c.absolute(name), r)
 			c.rememberUpload(name, tree[name])
 		}
-		c.ledger.save()
+		c.ledger.Save()
 	}
 }
 
-func describeUpload(root *os.Root, name string) (upload, error) {
+func describeUpload(root *os.Root, name string) (Upload, error) {
 	info, err := root.Lstat(name)
 	if err != nil {
-		return upload{}, err
+		return Upload{}, err
 	}
-	u := upload{Version: versionOf(info.Size(), info.ModTime()), Mode: info.Mode().String(), Changed: changeTime(filepath.Join(root.Name(), name))}
-	if info.Size() <= smallFile {
+	u := Upload{Version: VersionOf(info.Size(), info.ModTime()), Mode: info.Mode().String(), Changed: ChangeTime(filepath.Join(root.Name(), name))}
+	if info.Size() <= checkpoint.SmallFile {
 		u.Contents, err = mirror.ContentsOf(root, name, math.MaxInt64)
 	}
 	return u, err

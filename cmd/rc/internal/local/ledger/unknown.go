@@ -1,4 +1,4 @@
-package fetch
+package ledger
 
 import (
 	"cmp"
@@ -19,22 +19,22 @@ import (
 // addedKey returns the ledger key for the version of a local file that has replaced nothing.
 func addedKey(local string) string { return "added " + local }
 
-func (c outputDir) addedRecord(e worktree.Entry) record {
-	return record{Stamps: fmt.Sprint(e.Size, e.Modified, e.Changed, " ", c.volume)}
+func (c OutputDir) addedRecord(e worktree.Entry) Record {
+	return Record{Stamps: fmt.Sprint(e.Size, e.Modified, e.Changed, " ", c.volume)}
 }
 
 // isUnknown reports whether the user has written local weights that the volume may or may not have.
-func (c outputDir) isUnknown(e worktree.Entry) bool {
+func (c OutputDir) isUnknown(e worktree.Entry) bool {
 	if !e.Mode.IsRegular() || !checkpoint.IsWeights(e.Path, e.Size) || c.volumeHas(e.Path) || c.isConflictCopy(e.Path) {
 		return false
 	}
-	last := c.ledger.get(c.absolute(e.Path))
+	last := c.ledger.Get(c.absolute(e.Path))
 	isTransferred := last.hasLocalVersion(e.Size, e.Modified) && !last.wasRestored(e.Changed)
-	return !isTransferred && c.ledger.get(addedKey(c.absolute(e.Path))) != c.addedRecord(e)
+	return !isTransferred && c.ledger.Get(addedKey(c.absolute(e.Path))) != c.addedRecord(e)
 }
 
 // lookUp records for each unknown file among local whether the volume has another version.
-func (c outputDir) lookUp(local []worktree.Entry, list localchanges.VolumeLister) error {
+func (c OutputDir) lookUp(local []worktree.Entry, list localchanges.VolumeLister) error {
 	local = slices.DeleteFunc(slices.Clone(local), func(e worktree.Entry) bool { return !c.isUnknown(e) })
 	if len(local) == 0 {
 		return nil
@@ -58,11 +58,11 @@ func (c outputDir) lookUp(local []worktree.Entry, list localchanges.VolumeLister
 	for _, e := range local {
 		// The same size and time indicate a copy that the ledger has missed, or the volume itself.
 		if f, exists := onHost[e.Path]; exists && (f.Size != e.Size || f.Modified.UnixNano() != e.Modified) {
-			c.ledger.put(weightsKey(c.dir, e.Path), record{Size: f.Size, At: began, Listed: listedFile{Dir: c.volume, Modified: f.Modified.UnixNano()}})
+			c.ledger.Put(WeightsKey(c.dir, e.Path), Record{Size: f.Size, At: began, Listed: ListedFile{Dir: c.volume, Modified: f.Modified.UnixNano()}})
 		} else {
-			c.ledger.put(addedKey(c.absolute(e.Path)), c.addedRecord(e))
+			c.ledger.Put(addedKey(c.absolute(e.Path)), c.addedRecord(e))
 		}
 	}
-	c.ledger.save()
+	c.ledger.Save()
 	return nil
 }

@@ -1,4 +1,4 @@
-package fetch
+package staging
 
 import (
 	"path"
@@ -10,11 +10,25 @@ import (
 	"rcd/internal/files/worktree"
 )
 
-// partSuffix marks staging directories and partially copied files.
-const partSuffix = ".rc-part"
+const (
+	// PartSuffix marks staging directories and partially copied files.
+	PartSuffix = ".rc-part"
 
-// refusal returns the reason why a result path must never be written, or "" if the path is allowed.
-func refusal(name string) string {
+	// VolumeMark replaces the job ID in the stage's name and in names such as loss.volume.png. Jobs
+	// share a volume, so their fetches take turns, and a conflict leaves one extra copy in total.
+	VolumeMark = "volume"
+	// LargeStage is a separate staging directory for large files, so that automatic fetches neither
+	// wait for a large download nor discard a partial one.
+	LargeStage = "volume-large"
+
+	// TrashDir receives the outputs that jobs deleted or replaced.
+	TrashDir = worktree.RecordDir + "/trash"
+	// DisplacedDir receives the files that --force displaced. They never expire.
+	DisplacedDir = worktree.RecordDir + "/displaced"
+)
+
+// Refusal returns the reason why a result path must never be written, or "" if the path is allowed.
+func Refusal(name string) string {
 	const ofRecord = "the name is reserved for --mirror metadata"
 	parent := ""
 	for part := range strings.SplitSeq(name, "/") {
@@ -24,7 +38,7 @@ func refusal(name string) string {
 			return "the name is not valid on this machine"
 		case spelling == ".git" || spelling == "git~1":
 			return "rc never writes into .git"
-		case strings.HasSuffix(spelling, partSuffix):
+		case strings.HasSuffix(spelling, PartSuffix):
 			return "the name is reserved for partial downloads"
 		case spelling == worktree.UnfetchedMark:
 			return ofRecord
@@ -39,6 +53,6 @@ func refusal(name string) string {
 // isRecordName reports whether a name inside the project's .rc directory is reserved for rc.
 func isRecordName(name string) bool {
 	name = path.Join(worktree.RecordDir, name)
-	reserved := []string{worktree.CheckoutFile, worktree.FetchRecordDir, trashDir, displacedDir}
+	reserved := []string{worktree.CheckoutFile, worktree.FetchRecordDir, TrashDir, DisplacedDir}
 	return strings.HasPrefix(name, worktree.RecordFile) || slices.Contains(reserved, name)
 }
