@@ -47,7 +47,6 @@ var layers = map[string]int{
 	"cmd/rc/internal/local/localpath":    0,
 	"cmd/rc/internal/local/mirror":       4,
 	"cmd/rc/internal/local/python":       3,
-	"cmd/rc/internal/local/realpath":     0,
 	"cmd/rc/internal/local/staging":      6,
 	"cmd/rc/internal/local/venv":         1,
 	"cmd/rc/internal/local/volumeentry":  6,

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/jobenv/script"
 	"rcd/model"
 	"rcd/wire"
@@ -151,13 +152,13 @@ func (q *inquiry) outsideArgument() Diagnosis {
 func (q *inquiry) isScratch(p outsidePath) bool {
 	rest, isTemporary := strings.CutPrefix(p.word, "/tmp/")
 	top, _, _ := strings.Cut(rest, "/")
-	return isTemporary && !isBelow(q.Root, "/tmp/"+top) && !isBelow(q.Home, "/tmp/"+top)
+	return isTemporary && !localpath.Within(q.Root, "/tmp/"+top) && !localpath.Within(q.Home, "/tmp/"+top)
 }
 
 // hostSees reports whether the job ran on this machine with access to the path.
 func (q *inquiry) hostSees(p outsidePath) bool {
 	samePath := q.Job.Mirror != nil || path.IsAbs(p.word)
-	accessible := q.AsSubmitter || !isBelow(p.local, q.Home)
+	accessible := q.AsSubmitter || !localpath.Within(p.local, q.Home)
 	return q.OnThisMachine && q.Job.Image == "" && samePath && accessible
 }
 
@@ -182,7 +183,7 @@ func (q *inquiry) namesOnlyOtherFiles(line string, p outsidePath) bool {
 	return len(files) > 0 && !slices.ContainsFunc(files, func(word string) bool {
 		named, isOutside := q.outside(word)
 		inChangedDir := filepath.IsLocal(word) && q.file(filepath.Join(p.local, word)).Exists
-		return inChangedDir || (isOutside && isBelow(named.local, p.local))
+		return inChangedDir || (isOutside && localpath.Within(named.local, p.local))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/model"
 	"rcd/wire"
@@ -60,7 +61,7 @@ func (m machine) diagnose(f Facts) Diagnosis {
 			f.Files[name] = files[name]
 		}
 		for _, name := range unknown.Ignored {
-			f.Ignored[name] = slices.ContainsFunc(m.ignored, func(ignored string) bool { return isBelow(name, absolute(ignored)) })
+			f.Ignored[name] = slices.ContainsFunc(m.ignored, func(ignored string) bool { return localpath.Within(name, absolute(ignored)) })
 		}
 		for _, name := range unknown.Texts {
 			f.Texts[name] = m.texts[strings.TrimPrefix(name, root+"/")]

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/jobenv/script"
 	"rcd/internal/text/suggest"
 )
@@ -70,7 +71,7 @@ func (q *inquiry) findHidingAssignment() string {
 	cwd := filepath.Join(q.Root, q.Job.Cwd)
 	var scripts []string
 	add := func(name string) {
-		if isBelow(name, q.Root) && len(scripts) < searchedScripts && !slices.Contains(scripts, name) {
+		if localpath.Within(name, q.Root) && len(scripts) < searchedScripts && !slices.Contains(scripts, name) {
 			scripts = append(scripts, name)
 		}
 	}

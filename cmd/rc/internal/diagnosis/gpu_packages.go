@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
@@ -43,7 +43,7 @@ func withOldPackages(hint suggest.Message, r *report) suggest.Message {
 	if dir == "" || !(&CardAdvice{job: r.job}).Repeatable() {
 		return hint.With(suggest.Advice("Or submit with --no-local-packages"))
 	}
-	if dir == realpath.Of(".") {
+	if dir == localpath.Real(".") {
 		dir = "."
 	}
 	id := subjectID(r.job, r.facts.Array)

@@ -39,12 +39,6 @@ func (p outsidePath) parent() outsidePath {
 	return outsidePath{word: p.word, local: filepath.Dir(p.local), mountPoint: path.Dir(p.mountPoint)}
 }
 
-// isBelow reports whether name is dir or is inside it.
-func isBelow(name, dir string) bool {
-	_, inside := localpath.Below(dir, name)
-	return inside
-}
-
 // localPath converts a path from a job's command or logs to a path on this machine. A relative path
 // is resolved against base.
 func (q *inquiry) localPath(base, word string) string {
@@ -64,13 +58,13 @@ func (q *inquiry) localPath(base, word string) string {
 // outside resolves a word of a job. It returns false if the path is in the project or in a volume.
 func (q *inquiry) outside(word string) (outsidePath, bool) {
 	local := q.localPath(filepath.Join(q.Root, q.Job.Cwd), word)
-	inVolume := slices.ContainsFunc(q.Job.Volumes, func(v model.Volume) bool { return isBelow(local, q.localPath(q.Root, v.Path)) })
-	if inVolume || isBelow(local, q.Root) {
+	inVolume := slices.ContainsFunc(q.Job.Volumes, func(v model.Volume) bool { return localpath.Within(local, q.localPath(q.Root, v.Path)) })
+	if inVolume || localpath.Within(local, q.Root) {
 		return outsidePath{}, false
 	}
 	p := outsidePath{word: word, local: local, mountPoint: model.HostPath(filepath.ToSlash(local))}
 	isRelative := !path.IsAbs(word) && !strings.HasPrefix(word, "~")
-	isSibling := isBelow(local, filepath.Dir(q.Root)) // programs often report ../datasets by its absolute path
+	isSibling := localpath.Within(local, filepath.Dir(q.Root)) // programs often report ../datasets by its absolute path
 	if relative, err := filepath.Rel(q.Root, local); err == nil && (isRelative || isSibling) {
 		p.mountPoint = filepath.ToSlash(relative)
 	}
@@ -122,22 +116,22 @@ func (q *inquiry) volumeFor(p outsidePath) (dir outsidePath, found bool) {
 // canBeVolume reports whether rc may suggest uploading a directory. Its path can come from the job's
 // logs, so a job must not be able to make rc suggest a home directory or credentials.
 func (q *inquiry) canBeVolume(p outsidePath) bool {
-	containsVolume := slices.ContainsFunc(q.Job.Volumes, func(v model.Volume) bool { return isBelow(q.localPath(q.Root, v.Path), p.local) })
+	containsVolume := slices.ContainsFunc(q.Job.Volumes, func(v model.Volume) bool { return localpath.Within(q.localPath(q.Root, v.Path), p.local) })
 	if containsVolume || q.isPrivate(p.local) {
 		return false
 	}
 	target := cmp.Or(q.file(p.local).Target, p.local)
-	return !q.isTooBroad(p.local) && !q.isTooBroad(target) && !isBelow(target, q.Root) && !q.isSystem(p.local) && !q.isSystem(target)
+	return !q.isTooBroad(p.local) && !q.isTooBroad(target) && !localpath.Within(target, q.Root) && !q.isSystem(p.local) && !q.isSystem(target)
 }
 
 // isTooBroad reports whether a directory contains much more than the data of a project.
 func (q *inquiry) isTooBroad(dir string) bool {
-	if isBelow(q.Root, dir) || slices.Contains(collections, model.HostPath(dir)) {
+	if localpath.Within(q.Root, dir) || slices.Contains(collections, model.HostPath(dir)) {
 		return true
 	}
 	parent := filepath.Dir(dir)
 	for _, home := range []string{q.Home, q.file(q.Home).Target} {
-		if isBelow(home, dir) {
+		if localpath.Within(home, dir) {
 			return true
 		}
 		if parent == home {
@@ -152,8 +146,8 @@ func (q *inquiry) isTooBroad(dir string) bool {
 func (q *inquiry) isSystem(name string) bool {
 	top, _, _ := strings.Cut(strings.TrimPrefix(model.HostPath(name), "/"), "/")
 	parent := filepath.Dir(q.Root)
-	isBeside := isBelow(name, parent) && parent != filepath.Dir(parent)
-	return slices.Contains(systemDirs, top) && !isBeside && !isBelow(name, q.Home)
+	isBeside := localpath.Within(name, parent) && parent != filepath.Dir(parent)
+	return slices.Contains(systemDirs, top) && !isBeside && !localpath.Within(name, q.Home)
 }
 
 // isPrivate reports whether a path or its symlink target is hidden or may contain credentials.
@@ -172,10 +166,10 @@ func (q *inquiry) isPrivate(name string) bool {
 
 // notCreated explains why the job could not create a path beside the project.
 func (q *inquiry) notCreated(p outsidePath) Diagnosis {
-	isBeside := isBelow(q.Root, filepath.Dir(p.local)) && !isBelow(q.Root, p.local)
+	isBeside := localpath.Within(q.Root, filepath.Dir(p.local)) && !localpath.Within(q.Root, p.local)
 	switch {
 	case !isBeside:
-	case q.Job.Mirror.Home == "" && isBelow(p.local, q.Home):
+	case q.Job.Mirror.Home == "" && localpath.Within(p.local, q.Home):
 		return Diagnosis{Cause: ReadOnlyHome, Path: p.word}
 	// Without an extension, the path is probably a directory. This also excludes hidden names,
 	// which path.Ext treats as an extension.

@@ -8,6 +8,7 @@ import (
 
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/jobenv/script"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
@@ -80,7 +81,7 @@ func (q *inquiry) syncAdvice(file localFile) suggest.Message {
 		flags, without = append(flags, "--cwd", "."), " without --cwd"
 	}
 	switch {
-	case isBelow(q.Home, q.Here): // never suggest uploading the whole home
+	case localpath.Within(q.Home, q.Here): // never suggest uploading the whole home
 		return suggest.Text(text + "; change to a project directory that contains it, " + initStep + without)
 	case q.needsInit():
 		return suggest.Text(text + "; to send this project with every job, " + initStep + without)

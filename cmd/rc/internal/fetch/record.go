@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/local/fetchplan"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
-	"rcd/cmd/rc/internal/local/realpath"
 )
 
 // This file updates the project's mirror.Record during a fetch.
@@ -280,7 +280,7 @@ func (t *transfer) recordArray(record *mirror.Record) error {
 			record.Remember(mirror.Job{ID: r.JobID}, r.contents, r.Bytes)
 		}
 	}
-	below, err := filepath.Rel(realpath.Of(t.origin.Dir), t.to.root.Name())
+	below, err := filepath.Rel(localpath.Real(t.origin.Dir), t.to.root.Name())
 	if inside := err == nil && filepath.IsLocal(below); !inside {
 		return nil
 	}

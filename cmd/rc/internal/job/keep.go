@@ -9,7 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/net/overload"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
@@ -109,7 +109,7 @@ func (c Cluster) reportKept(ctx context.Context, job *wire.Job, sync string) {
 	}
 	if hold := c.liveHold(ctx, job.KeptBy); hold != nil {
 		c.emit(Kept{Hold: hold, At: c.Now()})
-		c.emit(AfterKept{Failed: job, Sync: realpath.Of(cmp.Or(sync, originOf(job).Sync))})
+		c.emit(AfterKept{Failed: job, Sync: localpath.Real(cmp.Or(sync, originOf(job).Sync))})
 	}
 }
 

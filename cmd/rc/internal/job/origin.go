@@ -15,7 +15,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/local/envfile"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/internal/files/worktree"
 	"rcd/internal/text/textfmt"
@@ -139,10 +139,10 @@ func (o origin) renamedTo() string {
 	if o.Checkout == "" {
 		return ""
 	}
-	if realpath.Of(o.Sync) == o.Sync && worktree.Inode(o.Sync) == o.Inode {
+	if localpath.Real(o.Sync) == o.Sync && worktree.Inode(o.Sync) == o.Inode {
 		return ""
 	}
-	for dir := realpath.Of("."); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for dir := localpath.Real("."); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if !worktree.WasRenamed(o.Sync, o.Inode, dir) {
 			continue
 		}
@@ -202,10 +202,10 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 		r.origin.Volumes = r.again.origin.Volumes
 		maps.Copy(r.origin.Secrets, r.again.reread)
 	} else if r.Files == "" && usesResults(o) && !r.Elsewhere {
-		r.origin.Dir = realpath.Of(".")
+		r.origin.Dir = localpath.Real(".")
 	}
 	if r.Files != "" {
-		r.origin.Sync = realpath.Of(r.Files)
+		r.origin.Sync = localpath.Real(r.Files)
 		// Ignore errors, because the job may not have used .rc.yaml at all.
 		defaults, _, _ := r.projectVolumes()
 		r.origin.Volumes = volumeentry.Texts(defaults)
@@ -219,7 +219,7 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	for _, name := range secrets {
 		if path := r.VariableFiles[name]; path != "" {
 			_, exported := os.LookupEnv(name)
-			r.origin.Secrets[name] = secretFile{Path: realpath.Of(path), Overrides: exported}
+			r.origin.Secrets[name] = secretFile{Path: localpath.Real(path), Overrides: exported}
 		}
 	}
 	if r.Service != nil && r.bundle != nil {
@@ -236,9 +236,9 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 // pathWord is pathArgument, quoted for the user's shell.
 func pathWord(path string) string { return textfmt.ShellWord(pathArgument(path)) }
 
-// pathArgument returns a result of realpath.Of for a command: relative, if that is shorter.
+// pathArgument returns a result of localpath.Real for a command: relative, if that is shorter.
 func pathArgument(path string) string {
-	if short, err := filepath.Rel(realpath.Of("."), path); err == nil && len(short) < len(path) {
+	if short, err := filepath.Rel(localpath.Real("."), path); err == nil && len(short) < len(path) {
 		path = short
 	}
 	if strings.HasPrefix(path, "-") {
@@ -282,7 +282,7 @@ func (r *Tracker) rereadSecret(a *Again, name string) string {
 // checkSameTree handles an rc again whose --sync is a subdirectory of the earlier one. It returns an error if
 // the job would not find its files.
 func (r *Tracker) checkSameTree(a *Again, earlier *wire.Job) error {
-	dir := realpath.Of(r.Files)
+	dir := localpath.Real(r.Files)
 	if dir == "" || dir == a.origin.Sync || a.Changes.Cwd != nil || earlier.Bundle == nil {
 		return nil
 	}

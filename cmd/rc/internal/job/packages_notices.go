@@ -7,8 +7,8 @@ import (
 
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/python"
-	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/internal/jobenv/packagelist"
 	"rcd/internal/text/suggest"
 )
@@ -36,7 +36,7 @@ func (r *Tracker) reportPackages() {
 		r.emit(Warning(warning))
 	}
 	if r.LocalPackages {
-		for _, note := range packageNotes(r.packages, realpath.Of(r.Files)) {
+		for _, note := range packageNotes(r.packages, localpath.Real(r.Files)) {
 			r.emit(note)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/text/suggest"
 	"rcd/model"
@@ -101,24 +101,19 @@ func ProjectAdvice(j *wire.Job) suggest.Message {
 
 // pushSource returns the directory to push. It refuses to mix two projects or checkouts.
 func pushSource(j *wire.Job, typed string) (string, error) {
-	submitted, here := PlaceOf(j).Dir, realpath.Of(".")
+	submitted, here := PlaceOf(j).Dir, localpath.Real(".")
 	text := suggest.Text(j.ID + " was submitted from a different directory").With(suggest.RC("Push that one", "push", j.ID, pathArgument(submitted)))
 	switch {
 	case typed != "":
-		if submitted == "" || submitted == realpath.Of(typed) {
-			return realpath.Of(typed), nil
+		if submitted == "" || submitted == localpath.Real(typed) {
+			return localpath.Real(typed), nil
 		}
 	case submitted == "":
 		text = suggest.Text(j.ID + " was not submitted from a directory on this machine").With(suggest.Template("Name the project's root", "push", j.ID, "DIR"))
-	case containsDir(submitted, here), containsDir(here, submitted):
+	case localpath.Within(here, submitted), localpath.Within(submitted, here):
 		return submitted, nil
 	}
 	return "", failure.Refusal(failure.ExitUsage, "different_project", text)
-}
-
-func containsDir(parent, dir string) bool {
-	below, err := filepath.Rel(parent, dir)
-	return err == nil && filepath.IsLocal(below)
 }
 
 // pushLog returns the file that lists the names and sizes of the files that this machine pushed to a job.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/jobenv/script"
 	"rcd/internal/text/textfmt"
 )
@@ -46,7 +46,7 @@ func (r *Tracker) warnOfScripts(o client.SubmitOptions) {
 	}
 	check(command, dir, stdin)
 	if r.Mirror && o.Image == "" {
-		if text := containerWarning(command, dir, realpath.Of(r.Files)); text != "" {
+		if text := containerWarning(command, dir, localpath.Real(r.Files)); text != "" {
 			r.emit(Warning{Text: text})
 		}
 	}

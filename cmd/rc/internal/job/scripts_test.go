@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/wire"
 )
 
@@ -51,7 +51,7 @@ func TestASubmitWarnsOfContainersThatCannotSeeTheMirror(t *testing.T) {
 		"docker run -v $PWD:/w app":                                    true,
 		"sudo docker run --rm \\\n --volume=\"$(pwd)\"/src:/w app":     true,
 		"docker container run --mount type=bind,src=.,dst=/w app":      true,
-		"docker run -v " + realpath.Of(".") + ":/w app":                true,
+		"docker run -v " + localpath.Real(".") + ":/w app":             true,
 		"docker compose -f x.yml up":                                   true,
 		"podman run app":                                               true,
 		`run(["docker", "run", "-v", "./src:/w"])`:                     true,

@@ -14,7 +14,7 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/internal/files/volumedir"
@@ -185,7 +185,7 @@ func (c Cluster) SlotStep(label string, slot volumestate.Slot, verb string, flag
 // isCurrent is false.
 func (c Cluster) directoryIn(checkout string) (dir string, isCurrent bool) {
 	here, _ := os.Getwd() // a deleted directory is in no checkout
-	here = realpath.Of(here)
+	here = localpath.Real(here)
 	for dir := here; !c.UnknownDirectory && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if dir == checkout && (dir == here || worktree.InRepository(dir)) {
 			return here, true

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
@@ -39,7 +39,7 @@ func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
 	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"} {
 		t.Setenv(name, t.TempDir())
 	}
-	p := &volumeProject{t: t, root: realpath.Of(t.TempDir()), entries: entries, stableID: "first"}
+	p := &volumeProject{t: t, root: localpath.Real(t.TempDir()), entries: entries, stableID: "first"}
 	p.cluster.Client = clientOf(t, 0, func(w http.ResponseWriter, r *http.Request) {
 		p.requests.Add(1)
 		w.Header().Set("Content-Type", "application/json")
@@ -165,7 +165,7 @@ func TestADeclaredVolumeNeedsALocationInItsCheckout(t *testing.T) {
 
 	// A renamed checkout keeps its volume.
 	p.stableID = "first"
-	renamed := filepath.Join(realpath.Of(t.TempDir()), "renamed")
+	renamed := filepath.Join(localpath.Real(t.TempDir()), "renamed")
 	if err := os.Rename(p.root, renamed); err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestADeclaredVolumeNeedsALocationInItsCheckout(t *testing.T) {
 
 	// A checkout that moves to another file system gets a new inode number. It does not keep its
 	// volume automatically, but rc suggests attaching it.
-	p.root = filepath.Join(realpath.Of(t.TempDir()), "moved")
+	p.root = filepath.Join(localpath.Real(t.TempDir()), "moved")
 	if err := cmp.Or(os.CopyFS(p.root, os.DirFS(renamed)), os.RemoveAll(renamed)); err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +233,7 @@ func TestARepeatUsesTheVolumesOfTheUploadedCheckout(t *testing.T) {
 
 	again.Mirror = new(true)
 	p.submits("data=box:/new", again)
-	p.root = realpath.Of(t.TempDir())
+	p.root = localpath.Real(t.TempDir())
 	p.submits(`no volume for "data"`, again)
 }
 
@@ -243,7 +243,7 @@ func TestARepeatWarnsOfAVolumeThatIsNotThisCheckouts(t *testing.T) {
 	_, sources := p.list(p.entries...)
 	again := &Again{origin: origin{Sync: p.root, Volumes: p.entries, Sources: sources}, job: &wire.Job{Volumes: model.Volumes{parseEntry(t, "data=box:"+expandedDir)}}}
 	original := p.root
-	p.root = realpath.Of(t.TempDir())
+	p.root = localpath.Real(t.TempDir())
 	t.Chdir(p.root)
 	p.submits("data=box:"+expandedDir, again)
 	p.warned("was submitted from " + original)

@@ -10,7 +10,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/volumedir"
 	"rcd/internal/net/overload"
@@ -109,7 +109,7 @@ func (r *Tracker) omitFlag(v model.Volume) string {
 	if root == "" && r.again != nil {
 		root = r.again.origin.Sync
 	}
-	if here, err := filepath.Rel(realpath.Of(root), realpath.Of(".")); err == nil && filepath.IsLocal(here) && !r.Elsewhere {
+	if here, err := filepath.Rel(localpath.Real(root), localpath.Real(".")); err == nil && filepath.IsLocal(here) && !r.Elsewhere {
 		name, _ = filepath.Rel(here, name) // both are relative to the project
 	}
 	return "--volume " + textfmt.ShellWord(filepath.ToSlash(name)+"=")

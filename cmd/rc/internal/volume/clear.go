@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
@@ -95,7 +96,7 @@ func (s *Session) locatePath(ctx context.Context, typed string) (v located, belo
 		return v, "", &failure.Usage{Text: "the path is empty"}
 	}
 	name := s.localPath(volumeentry.MountPoint(s.File.Root, s.File.Here, typed))
-	at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return isWithin(name, s.localPath(e.Path)) })
+	at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return localpath.Within(name, s.localPath(e.Path)) })
 	if at < 0 {
 		return v, "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project", typed), showVolumes)
 	}

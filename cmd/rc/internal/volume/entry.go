@@ -13,6 +13,7 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/local/volumestate"
 	"rcd/cmd/rc/internal/project"
@@ -203,14 +204,14 @@ func newDir(projectName, identity, mountPoint string) string {
 func (a *adder) isManaged() bool { return a.Dir == "" && job.IsOwnDir(a.entry.Dir) }
 
 func (a *adder) checkMountPoint(ctx context.Context) error {
-	if isWithin(a.File.Root, a.local) {
+	if localpath.Within(a.File.Root, a.local) {
 		return refuse("a volume at %q would hide the whole project; choose a subdirectory, such as data", a.Path)
 	}
 	if info, err := os.Stat(a.local); err == nil && !info.IsDir() {
 		return refuse("%q is not a directory; move it into one, and add that directory", a.Path)
 	}
 	for _, other := range a.others {
-		if dir := a.localPath(other.Path); isWithin(a.local, dir) || isWithin(dir, a.local) {
+		if dir := a.localPath(other.Path); localpath.Within(a.local, dir) || localpath.Within(dir, a.local) {
 			return refuse("%q overlaps the volume %q; use that volume, or remove it from %s", a.Path, a.shown(other.Path), a.File.Name)
 		}
 	}

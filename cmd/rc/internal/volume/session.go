@@ -192,9 +192,3 @@ func (s *Session) commandInProfile(profile, verb, name string, flags ...string) 
 	}
 	return command(append(words, flags...)...)
 }
-
-// isWithin reports whether an absolute local path is dir or below it.
-func isWithin(name, dir string) bool {
-	relative, err := filepath.Rel(dir, name)
-	return err == nil && filepath.IsLocal(relative)
-}

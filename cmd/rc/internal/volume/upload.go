@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/filecopy"
 	"rcd/internal/files/worktree"
 	"rcd/internal/text/suggest"
@@ -83,7 +84,7 @@ func (s *Session) confirmUpload(ctx context.Context, mountPoint string, u *uploa
 	if link := worktree.TrackedLink(ctx, s.localPath(mountPoint)); link != "" {
 		return s.Confirm(fmt.Sprintf("follow the symbolic link %q, which git tracks, and upload %q", link, u.dir))
 	}
-	if listed && !isWithin(u.dir, s.File.Root) {
+	if listed && !localpath.Within(u.dir, s.File.Root) {
 		return s.Confirm(fmt.Sprintf("upload %q from outside the project", u.dir))
 	}
 	return context.Cause(ctx)

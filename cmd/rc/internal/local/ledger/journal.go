@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/staging"
 	"rcd/internal/text/suggest"
 )
@@ -86,7 +86,7 @@ func UndoInterruptedFetch(ctx context.Context, project string) (warning string, 
 		return "", fmt.Errorf("another user's fetch into this checkout is running or was interrupted, so a checkpoint may be incomplete; "+
 			"try again, or ask the owner of %q to repeat that fetch", filepath.Join(project, InstallDir))
 	}
-	root, err := os.OpenRoot(realpath.Of(project))
+	root, err := os.OpenRoot(localpath.Real(project))
 	if err != nil {
 		return "", err
 	}

@@ -19,6 +19,12 @@ func Below(dir, path string) (string, bool) {
 	return filepath.ToSlash(rest), err == nil && filepath.IsLocal(rest)
 }
 
+// Within reports whether path is dir or inside it.
+func Within(path, dir string) bool {
+	_, inside := Below(dir, path)
+	return inside
+}
+
 // IsHome reports whether dir, which contains no symlinks, is the home directory or the root of the
 // file system. Neither counts as a project.
 func IsHome(dir string) bool {
@@ -67,4 +73,23 @@ func Quoted(name string) string {
 		return quoted
 	}
 	return name
+}
+
+// Real returns the absolute path of a file with all symlinks resolved, or "" if the file does
+// not exist. Projects are identified by this path.
+func Real(name string) string {
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil || name == "" {
+		return ""
+	}
+	if filepath.IsAbs(path) {
+		return path
+	}
+	// The working directory may contain symlinks. Resolve them before joining, or a leading ".."
+	// would lead to the link's parent instead of the target's.
+	dir, err := os.Getwd()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(Real(dir), path)
 }

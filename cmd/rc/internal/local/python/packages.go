@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/local/localpath"
-	"rcd/cmd/rc/internal/local/realpath"
 	"rcd/cmd/rc/internal/local/venv"
 	"rcd/internal/jobenv/packagelist"
 	"rcd/internal/text/suggest"
@@ -196,7 +195,7 @@ func (g *packageGraph) addRequirements(plan *PackagePlan) {
 func HasCommands(setup string) bool { return strings.TrimSpace(withoutComments(setup)) != "" }
 
 // resolved returns a path without symlinks, or unchanged if it does not exist.
-func resolved(name string) string { return cmp.Or(realpath.Of(name), name) }
+func resolved(name string) string { return cmp.Or(localpath.Real(name), name) }
 
 // uploadedProject returns the path of dir in the upload, or "" if the job cannot install it from there.
 func (s Submission) uploadedProject(dir string) string {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/local/localpath"
-	"rcd/cmd/rc/internal/local/realpath"
 )
 
 const configFile = "pyvenv.cfg"
@@ -107,7 +106,7 @@ func ownerOf(env string) string {
 		return project
 	}
 	home, _ := os.UserHomeDir() // after an error, home is "" and matches no directory
-	if home != "" && realpath.Of(parent) == realpath.Of(home) {
+	if home != "" && localpath.Real(parent) == localpath.Real(home) {
 		return ""
 	}
 	if slices.ContainsFunc(projectMarkers, func(name string) bool { return localpath.Exists(filepath.Join(parent, name)) }) {

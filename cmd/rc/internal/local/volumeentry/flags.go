@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/local/realpath"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/model"
 )
 
@@ -41,7 +41,7 @@ func MountPoint(root, base, name string) string {
 		}
 	}
 	for dir := filepath.Clean(name); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if relative, err := filepath.Rel(dir, name); err == nil && root != "" && realpath.Of(dir) == root {
+		if relative, err := filepath.Rel(dir, name); err == nil && root != "" && localpath.Real(dir) == root {
 			return filepath.ToSlash(relative)
 		}
 	}
@@ -97,7 +97,7 @@ func Set(all model.Volumes, entry model.Volume) model.Volumes {
 // ApplyFlags also removes the key from the sources map, because the volume no longer comes from
 // .rc.yaml.
 func ApplyFlags(all model.Volumes, sources Sources, flags []string, root, here string) (model.Volumes, error) {
-	root, here = realpath.Of(root), realpath.Of(here)
+	root, here = localpath.Real(root), localpath.Real(here)
 	if relative, err := filepath.Rel(root, here); err != nil || !filepath.IsLocal(relative) {
 		here = root
 	}
