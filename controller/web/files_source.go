@@ -19,6 +19,7 @@ import (
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/bundle/resultfs"
 	"rcd/internal/files/bundle/resultlist"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -127,7 +128,7 @@ type resultFile struct {
 // be missing or out of date.
 func (s *resultSource) listResults(ctx context.Context, name string) (files []resultFile, warning string, err error) {
 	add := func(e bundle.Entry, isStored bool) {
-		if e.Type != bundle.Dir && (name == "." || bundle.Within(string(e.Path), name)) {
+		if e.Type != bundle.Dir && slashpath.WithinRelative(string(e.Path), name) {
 			files = append(files, resultFile{e, isStored})
 		}
 	}

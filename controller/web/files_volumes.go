@@ -12,6 +12,7 @@ import (
 
 	"rcd/filecopy"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -28,7 +29,7 @@ func hasOutputVolume(j *wire.Job) bool {
 // volumesAt returns the output volumes that contain a path or are below it.
 func (s *resultSource) volumesAt(name string) model.Volumes {
 	return slices.DeleteFunc(slices.Clone(s.job.Volumes), func(v model.Volume) bool {
-		overlaps := name == "." || v.Contains(name) || bundle.Within(v.Path, name)
+		overlaps := v.Contains(name) || slashpath.WithinRelative(v.Path, name)
 		return v.Mode != model.VolumeOutputs || !overlaps
 	})
 }
@@ -115,7 +116,7 @@ func (s *resultSource) listVolume(ctx context.Context, v model.Volume, name stri
 		return nil, s.whyNotListed(v, name, err), nil
 	}
 	for f := range offer.Files() {
-		if f.Mode.IsDir() || (inside != "." && !bundle.Within(f.Path, inside)) {
+		if f.Mode.IsDir() || !slashpath.WithinRelative(f.Path, inside) {
 			continue
 		}
 		below := f.Path

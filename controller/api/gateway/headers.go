@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/text/slashpath"
 	"rcd/wire"
 )
 
@@ -185,7 +186,7 @@ func belowPrefix(location string, sent *http.Request, prefix string) string {
 	u.Scheme, u.Host, u.User, u.RawPath = "", "", nil, escapedDots.Replace(u.RawPath)
 	u = sent.URL.ResolveReference(u)
 	// Do not add the prefix if the service has already taken it from X-Forwarded-Prefix.
-	if path := u.EscapedPath(); path == prefix || strings.HasPrefix(path, prefix+"/") {
+	if slashpath.Within(u.EscapedPath(), prefix) {
 		return u.String()
 	}
 	return prefix + u.String()

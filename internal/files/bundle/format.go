@@ -11,7 +11,6 @@ import (
 
 	"rcd/internal/codec"
 	"rcd/internal/files/pathorder"
-	"rcd/internal/text/slashpath"
 )
 
 const (
@@ -154,9 +153,6 @@ type Entry struct {
 // ComparePaths defines the order of entries in results: by name, with each directory immediately
 // followed by its contents.
 func ComparePaths(a, b []byte) int { return pathorder.Compare(a, b) }
-
-// Within reports whether path is dir or below it.
-func Within(path, dir string) bool { return slashpath.Within(path, dir) }
 
 // EncodeList encodes entries as a list object. The caller must ensure that it fits in MaxObject.
 func EncodeList(entries []Entry) []byte { return codec.MustMarshal(entries) }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/internal/files/worktree"
 	"rcd/internal/jobenv/packagelist"
@@ -138,8 +139,8 @@ func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) sugges
 	if p.Dir == "" {
 		return withAdvice(problem, "Your "+p.Name+" is from a file or URL, or is a private build").With(suggest.AdviceList(p.Steps...)...)
 	}
-	inProject, err := filepath.Rel(a.top, p.Dir)
-	if err != nil || !filepath.IsLocal(inProject) {
+	inProject, inside := localpath.Below(a.top, p.Dir)
+	if !inside {
 		return withAdvice(problem,
 			fmt.Sprintf("You installed %s from %q, which is not uploaded", p.Name, p.Dir),
 			"Move it into the project, and install it from there with pip install -e")
@@ -147,7 +148,7 @@ func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) sugges
 	install := a.installDirectory(p.Dir)
 	switch {
 	case p.Path == "":
-		line := "!" + worktree.Pattern(filepath.ToSlash(inProject)+"/")
+		line := "!" + worktree.Pattern(inProject+"/")
 		return withAdvice(problem, "Its directory is ignored; add this line to .rcignore: "+line, "Then "+install)
 	case p.Editable && a.leftOut(p.Name) != "":
 		return a.forLeftOut(problem, p)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/python"
 	"rcd/internal/disk/nospace"
 	"rcd/internal/jobenv/packagelist"
@@ -152,11 +153,11 @@ func (a packageAdvisor) scriptDir() string {
 // subproject returns the nested project that contains the job's script, relative to a.dir. It returns
 // "" if there is none, or if the setup already installs it.
 func (a packageAdvisor) subproject() string {
-	dir, err := filepath.Rel(a.dir, a.scriptDir())
-	if err != nil || !filepath.IsLocal(dir) || strings.Contains(a.commands, "--all-packages") {
+	dir, inside := localpath.Below(a.dir, a.scriptDir())
+	if !inside || strings.Contains(a.commands, "--all-packages") {
 		return ""
 	}
-	for dir = filepath.ToSlash(dir); dir != "."; dir = path.Dir(dir) {
+	for ; dir != "."; dir = path.Dir(dir) {
 		if regexp.MustCompile(`[\s/'"=]` + regexp.QuoteMeta(dir) + `([\s/'";[]|$)`).MatchString(a.commands) {
 			return ""
 		}

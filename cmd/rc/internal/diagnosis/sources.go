@@ -11,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/files"
 	"rcd/internal/text/nearest"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -76,7 +77,7 @@ func absentFrom(list *files.List, wanted string) string {
 	}
 	var names []string
 	for _, f := range list.Files {
-		if files.Covers([]string{wanted}, f.Path) {
+		if slashpath.WithinRelative(f.Path, wanted) {
 			return ""
 		}
 		names = append(names, f.Path)

@@ -112,13 +112,13 @@ func (q *inquiry) localFiles() (files []localFile) {
 	}
 	for _, call := range script.Calls(command) {
 		add := func(word, name string) {
-			relative, err := filepath.Rel(here, script.Call{File: name, Dir: call.Dir}.Path(filepath.Join(here, start)))
-			if err != nil || name == "" || relative == "." || !filepath.IsLocal(relative) {
+			relative, inside := localpath.Below(here, script.Call{File: name, Dir: call.Dir}.Path(filepath.Join(here, start)))
+			if !inside || name == "" || relative == "." {
 				return
 			}
 			if file := q.file(filepath.Join(here, relative)); file.Exists {
 				absolute := filepath.IsAbs(word) || filepath.IsAbs(call.Dir)
-				files = append(files, localFile{word: word, relative: filepath.ToSlash(relative), isDir: file.IsDir, absolute: absolute})
+				files = append(files, localFile{word: word, relative: relative, isDir: file.IsDir, absolute: absolute})
 			}
 		}
 		if call.ByShell || strings.Contains(call.File, "/") { // others are found in PATH

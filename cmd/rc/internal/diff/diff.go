@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle"
@@ -254,7 +255,7 @@ func (c *comparison) directory(submitted string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if below, err := filepath.Rel(submitted, here); submitted != "" && err == nil && filepath.IsLocal(below) {
+	if submitted != "" && localpath.Within(here, submitted) {
 		return submitted, nil
 	}
 	dir := cmp.Or(c.ProjectSync(), here)

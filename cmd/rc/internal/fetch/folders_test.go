@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/bundle/resultfs"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
@@ -155,7 +156,7 @@ func only(name string) func(*transfer) {
 		all := t.results
 		t.results, t.Paths, t.scope = nil, []string{name}, []string{name}
 		for _, r := range all {
-			t.add(r.File, files.Covers(t.scope, r.Path))
+			t.add(r.File, slashpath.WithinAny(r.Path, t.scope))
 		}
 	}
 }

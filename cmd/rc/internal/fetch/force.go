@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
@@ -67,7 +68,7 @@ func (t *transfer) listForced(listCluster func() error) error {
 		self := mirror.JobOf(t.job)
 		aside := record.Aside[self]
 		for name, entry := range aside.Entries {
-			if entry.At != "" && len(t.job.Results) > 0 && !files.Covers(t.job.Results, name) {
+			if entry.At != "" && len(t.job.Results) > 0 && !slashpath.WithinAny(name, t.job.Results) {
 				t.alsoWanted = append(t.alsoWanted, name)
 			}
 		}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/testing/seed"
+	"rcd/internal/text/slashpath"
 )
 
 var randomNames = []string{"code", "top.db", "out/a", "out/b", "out/c", "out/runs/a", "logs/a", "logs/b"}
@@ -167,7 +167,7 @@ func (h *history) fetchAndCheck(r *run) {
 	for _, name := range randomNames {
 		if before[name] != after[name] {
 			changed[mirror.FolderOf(name, false)] = true
-			if !files.Covers([]string{scope}, name) {
+			if !slashpath.WithinRelative(name, scope) {
 				h.t.Errorf("fetching %s changed %s", scope, name)
 			}
 		}
@@ -175,7 +175,7 @@ func (h *history) fetchAndCheck(r *run) {
 	for name, text := range r.wrote {
 		folder := mirror.FolderOf(name, false)
 		incomplete[folder] = incomplete[folder] || after[name] != text
-		if changed[folder] && after[name] != text && files.Covers([]string{scope}, name) {
+		if changed[folder] && after[name] != text && slashpath.WithinRelative(name, scope) {
 			h.t.Errorf("%s changed a folder without %s", r.job.ID, name)
 		}
 		arrived := slices.Contains(slices.Collect(maps.Values(after)), text)

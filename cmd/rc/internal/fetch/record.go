@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"path"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -280,11 +279,11 @@ func (t *transfer) recordArray(record *mirror.Record) error {
 			record.Remember(mirror.Job{ID: r.JobID}, r.contents, r.Bytes)
 		}
 	}
-	below, err := filepath.Rel(localpath.Real(t.origin.Dir), t.to.root.Name())
-	if inside := err == nil && filepath.IsLocal(below); !inside {
+	below, inside := localpath.Below(localpath.Real(t.origin.Dir), t.to.root.Name())
+	if !inside {
 		return nil
 	}
-	t.projectPrefix = filepath.ToSlash(below)
+	t.projectPrefix = below
 	return t.recordPlain(record)
 }
 

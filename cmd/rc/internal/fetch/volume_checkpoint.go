@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/internal/text/slashpath"
 )
 
 // This file determines which files belong to a downloaded checkpoint. It changes nothing on disk,
@@ -127,7 +128,7 @@ func (t *volumeTransfer) findDownloads() {
 func (t *volumeTransfer) findOrphanedUnits(parts []string) map[string]bool {
 	orphaned := map[string]bool{}
 	for unit := range t.saved.units {
-		orphaned[unit] = files.Covers(parts, unit)
+		orphaned[unit] = slashpath.WithinAny(unit, parts)
 	}
 	hasWeights := slices.Collect(maps.Keys(t.listed.weights))
 	for dir, saved := range t.saved.weights {

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/stored"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
@@ -68,7 +69,7 @@ func (f *Fetcher) copyDestination(name string) string {
 	}
 	// A collision cannot be ruled out if the names that rc cp would create are unknown. That is the
 	// case for a pattern, and for the job's working directory, because rc cp copies its contents.
-	isPattern, isContents := strings.ContainsAny(name, "*?[{"), files.Covers([]string{name}, path.Clean(f.job.Cwd))
+	isPattern, isContents := strings.ContainsAny(name, "*?[{"), slashpath.WithinRelative(path.Clean(f.job.Cwd), name)
 	if !isPattern && !isContents && !exists(path.Base(name)) {
 		return "."
 	}
@@ -93,7 +94,7 @@ func (f *Fetcher) volumeAt(names []string) (model.Volume, string) {
 // containsOutputVolume reports whether a path of the project is above an output volume.
 func (f *Fetcher) containsOutputVolume(name string) bool {
 	return slices.ContainsFunc(f.job.Volumes, func(v model.Volume) bool {
-		return v.Mode == model.VolumeOutputs && files.Covers([]string{name}, v.Path)
+		return v.Mode == model.VolumeOutputs && slashpath.WithinRelative(v.Path, name)
 	})
 }
 
@@ -154,7 +155,7 @@ type volumeScope struct {
 // scopeOf returns the parts of a volume that the ranks have used, at the volume's current location.
 func (s selection) scopeOf(ctx context.Context, v model.Volume, ranks []wire.Job, locate stored.VolumeLocator) (volumeScope, error) {
 	scope := volumeScope{Volume: v, requests: map[string]*files.VolumeRequest{}, named: map[string][]string{}, roots: map[string]bool{}}
-	scanned := files.Covers(s.scanned, v.Path)
+	scanned := slashpath.WithinAny(v.Path, s.scanned)
 	if v.Mode != model.VolumeOutputs {
 		return scope, nil
 	}
@@ -187,7 +188,7 @@ func (s selection) scopeOf(ctx context.Context, v model.Volume, ranks []wire.Job
 			case top == ".":
 			case local == path.Dir(top):
 				inside = top
-			case files.Covers([]string{top}, local):
+			case slashpath.WithinRelative(local, top):
 				inside = local
 			}
 			request.Named = append(request.Named, []byte(inside))

@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -72,7 +73,7 @@ func (v *outputVolume) list(scope volumeScope) []files.File {
 	}
 	all := map[string]files.File{}
 	for name, f := range v.listed {
-		if !files.Covers(parts, name) {
+		if !slashpath.WithinAny(name, parts) {
 			continue
 		}
 		f.Host = v.at.Host

@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/files/bundle"
 	"rcd/internal/files/rankcopy"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
@@ -105,10 +106,10 @@ type Place struct {
 // add appends an entry unless it is outside the requested paths.
 func (l *List) add(e bundle.Entry, at Place) {
 	name := string(e.Path)
-	if !Covers([]string{l.path}, name) {
+	if !slashpath.WithinRelative(name, l.path) {
 		return
 	}
-	if len(l.only) > 0 && !Covers(l.only, name) {
+	if len(l.only) > 0 && !slashpath.WithinAny(name, l.only) {
 		return
 	}
 	f := File{JobID: l.ID, Path: name, Bytes: e.Size, Modified: time.Unix(0, e.Modified).UTC(), Target: string(e.Target), Place: at, received: e.Received}
@@ -126,7 +127,7 @@ func (l *List) add(e bundle.Entry, at Place) {
 // outside the job's directory is an error.
 func CleanPath(typed string) (string, error) {
 	clean := path.Clean(filepath.ToSlash(typed))
-	if path.IsAbs(clean) || bundle.Within(clean, "..") {
+	if path.IsAbs(clean) || slashpath.Within(clean, "..") {
 		return "", &failure.Usage{Text: fmt.Sprintf("%.100q is outside the job's directory; use a relative path such as out", typed)}
 	}
 	return clean, nil
@@ -284,7 +285,7 @@ func (l *List) finish(r *reader, q Query) (*List, error) {
 	if !q.Directories {
 		l.Files = slices.DeleteFunc(l.Files, func(f File) bool { return f.Mode.IsDir() })
 	}
-	hasVolume := slices.ContainsFunc(l.volumes, func(v model.Volume) bool { return bundle.Within(v.Path, l.path) })
+	hasVolume := slices.ContainsFunc(l.volumes, func(v model.Volume) bool { return slashpath.Within(v.Path, l.path) })
 	if len(l.Files) == 0 && l.path != "." && !l.Incomplete && !hasVolume {
 		if v, found := l.volumes.At(l.path); found {
 			return nil, NotInVolume(l.ID, v, l.path)
@@ -321,7 +322,7 @@ func (l *List) merge() {
 			if f.rankCopy().Replaces(last.rankCopy()) {
 				*last = f
 			}
-		case last.Mode.IsDir() || !bundle.Within(f.Path, last.Path):
+		case last.Mode.IsDir() || !slashpath.Within(f.Path, last.Path):
 			merged = append(merged, f)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/files/bundle"
 	"rcd/wire"
 )
 
@@ -105,14 +104,4 @@ func commonDirectory(paths map[string]bool) (dir string) {
 		}
 	}
 	return dir
-}
-
-// Covers reports whether entry equals or is below any of paths, which must be clean.
-func Covers(paths []string, entry string) bool {
-	for _, p := range paths {
-		if p == "." || bundle.Within(entry, p) {
-			return true
-		}
-	}
-	return false
 }

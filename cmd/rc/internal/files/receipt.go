@@ -8,6 +8,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/files/bundle/resultlist"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -31,7 +32,7 @@ type inventory struct {
 // takeInventory records files as a rank's listing, unless the query omits some of its results.
 func (l *List) takeInventory(rank *wire.Job, version model.Download, files []File, hasRest bool) {
 	everything := len(l.only) == 0 || slices.Contains(l.only, ".")
-	omitted := func(name string) bool { return !Covers(l.only, name) }
+	omitted := func(name string) bool { return !slashpath.WithinAny(name, l.only) }
 	allResults := len(rank.Results) > 0 && !slices.ContainsFunc(rank.Results, omitted)
 	if !l.wantsReceipts || l.path != "." || (!everything && !allResults) {
 		return
@@ -170,7 +171,7 @@ func (own *inventory) digest(covered func(File) bool) (digest string, complete b
 	var all, results resultlist.Digest
 	hasAll := own.whole
 	for _, f := range own.files {
-		isResult := len(own.rank.Results) == 0 || Covers(own.rank.Results, f.Path)
+		isResult := len(own.rank.Results) == 0 || slashpath.WithinAny(f.Path, own.rank.Results)
 		switch {
 		case f.Mode.IsDir():
 			continue

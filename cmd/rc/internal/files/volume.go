@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
@@ -219,7 +220,7 @@ func (r *reader) partAt(top string, view *wire.JobView) *Volume {
 	part := &Volume{Volume: all.Volume, Err: all.Err}
 	first, _ := slices.BinarySearchFunc(all.Files, []byte(top), func(f File, top []byte) int { return bundle.ComparePaths([]byte(f.Path), top) })
 	for _, f := range all.Files[first:] {
-		if !bundle.Within(f.Path, top) {
+		if !slashpath.Within(f.Path, top) {
 			break
 		}
 		f.rank = &view.Job
@@ -274,7 +275,7 @@ func (l *List) VolumeHint() string {
 	}
 	var commands []string
 	for _, v := range l.volumes {
-		if v.Mode != model.VolumeReadOnly && v.InProject() && Covers([]string{l.path}, v.Path) {
+		if v.Mode != model.VolumeReadOnly && v.InProject() && slashpath.WithinRelative(v.Path, l.path) {
 			commands = append(commands, "rc files "+l.ID+" "+textfmt.ShellWord(v.Path))
 		}
 	}

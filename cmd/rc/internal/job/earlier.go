@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -63,7 +64,7 @@ func earlierJobOf(state *wire.Job) *earlierJob {
 
 // keeps reports whether rc fetch applies the job's change to a path.
 func (j *earlierJob) keeps(name string) bool {
-	return len(j.Results) == 0 || files.Covers(j.Results, name)
+	return len(j.Results) == 0 || slashpath.WithinAny(name, j.Results)
 }
 
 // lookUp returns the current state of a job, or nil if the cluster does not know the job.

@@ -10,10 +10,11 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
-	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
 	"rcd/internal/jobenv/script"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 )
 
@@ -50,7 +51,7 @@ func (r *Tracker) warnOfIgnoredPaths(tree *worktree.Tree, o client.SubmitOptions
 // environment gets a warning every time, unless its setup provides a replacement.
 func (r *Tracker) nameEnvironments(tree *worktree.Tree, mentioned []string, o client.SubmitOptions) {
 	for _, dir := range tree.Environments[:min(len(tree.Environments), maxIgnoredWarnings)] {
-		isUsed := slices.ContainsFunc(mentioned, func(name string) bool { return bundle.Within(name, dir) && mirror.IsLeft(tree, name) })
+		isUsed := slices.ContainsFunc(mentioned, func(name string) bool { return slashpath.Within(name, dir) && mirror.IsLeft(tree, name) })
 		isReplaced := o.Setup != "" && path.Base(dir) == ".venv"
 		if isUsed && !isReplaced {
 			r.emit(Warning(mirror.EnvironmentAdvice(tree.Dir, dir)))
@@ -73,7 +74,7 @@ func (r *Tracker) willMiss(tree *worktree.Tree, name string, o client.SubmitOpti
 	fromOtherJob := o.Resume != "" || slices.ContainsFunc(o.From, func(source string) bool {
 		_, only, _ := strings.Cut(source, ":")
 		only = path.Clean(only)
-		return only == "." || bundle.Within(name, only) || bundle.Within(only, name)
+		return slashpath.WithinRelative(name, only) || slashpath.Within(only, name)
 	})
 	// Without --mirror, an ignored path is usually just where the previous job's results were fetched.
 	return r.Mirror && !isEnvironment && !fromOtherJob
@@ -87,9 +88,9 @@ func (r *Tracker) mentionedPaths(dir string, o client.SubmitOptions) (names []st
 	add := func(cd, word string) {
 		for _, word := range r.expandAxes(word) {
 			full := script.Call{File: word, Dir: cd}.Path(filepath.Join(dir, o.Cwd))
-			if name, err := filepath.Rel(dir, full); err == nil && word != "" && filepath.IsLocal(name) {
+			if name, inside := localpath.Below(dir, full); inside && word != "" {
 				if _, err := os.Lstat(full); err == nil {
-					names = append(names, filepath.ToSlash(name))
+					names = append(names, name)
 				}
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"rcd/internal/jobenv/script"
+	"rcd/internal/text/slashpath"
 )
 
 // Only a job's own processes see the mount of --mirror. The Docker daemon resolves the project's path on
@@ -62,7 +63,7 @@ func engineProblem(line, project string) string {
 	mountsProject := slices.ContainsFunc(mountSource().FindAllStringSubmatch(args, -1), func(mount []string) bool {
 		source := mount[1]
 		relativeOrComputed := strings.ContainsAny(source[:1], ".$`{") && !strings.Contains(source, "HOME")
-		return relativeOrComputed || within(source, project)
+		return relativeOrComputed || slashpath.WithinRelative(source, project)
 	})
 	switch {
 	case engine == "podman":

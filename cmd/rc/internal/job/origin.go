@@ -156,7 +156,7 @@ func (o origin) renamedTo() string {
 // moveTo replaces Sync with dir in all paths.
 func (o *origin) moveTo(dir string) {
 	moved := func(path string) string {
-		if below, err := filepath.Rel(o.Sync, path); err == nil && filepath.IsLocal(below) {
+		if below, inside := localpath.Below(o.Sync, path); inside {
 			return filepath.Join(dir, below)
 		}
 		return path
@@ -290,7 +290,7 @@ func (r *Tracker) checkSameTree(a *Again, earlier *wire.Job) error {
 	if isCwd && !exists(filepath.Join(dir, earlier.Cwd)) {
 		return &failure.Usage{Text: fmt.Sprintf("%s started in subdirectory %q, and %q contains only that part; use --sync %s to upload the whole project", a.ID, earlier.Cwd, r.Files, pathWord(top))}
 	}
-	if below, err := filepath.Rel(a.origin.Sync, dir); err == nil && filepath.IsLocal(below) {
+	if localpath.Within(dir, a.origin.Sync) {
 		r.emit(Warning{Text: fmt.Sprintf("%q is only part of the directory synced for %s; to upload all of it, use --sync %s", r.Files, a.ID, pathWord(a.origin.Sync))})
 	}
 	return nil

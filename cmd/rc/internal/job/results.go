@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
@@ -78,7 +79,7 @@ func (r *Tracker) checkResultsCwd(o client.SubmitOptions) error {
 	if r.Files == "" && r.again == nil && !hasSources(o) {
 		return &failure.Usage{Text: fmt.Sprintf("the job starts in an empty directory, which has no %q; send your project with rc init or --sync, or remove --cwd", o.Cwd)}
 	}
-	overlaps := func(p string) bool { return within(p, o.Cwd) || within(o.Cwd, p) }
+	overlaps := func(p string) bool { return slashpath.WithinRelative(p, o.Cwd) || slashpath.WithinRelative(o.Cwd, p) }
 	if len(o.Results) == 0 || o.Cwd == r.Here || slices.ContainsFunc(o.Results, overlaps) {
 		return nil
 	}
@@ -98,11 +99,6 @@ func (r *Tracker) asTyped(name string) string {
 		return filepath.ToSlash(typed)
 	}
 	return name
-}
-
-// within reports whether a clean relative path is dir, or below it.
-func within(name, dir string) bool {
-	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
 }
 
 // Noted is an informational event about a job's input files or results.

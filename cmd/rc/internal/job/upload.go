@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/slashpath"
 )
 
 // upload relates the files of a submission to the project's earlier jobs. With --mirror, the
@@ -118,7 +119,7 @@ func (u *upload) has(name string) bool { return exists(u.dir + "/" + name) }
 // sourcesOf returns the jobs whose values in --from include a path.
 func sourcesOf(name string, sources []string) (ids []string) {
 	for _, source := range sources {
-		if id, dir, narrowed := strings.Cut(source, ":"); !narrowed || within(name, dir) {
+		if id, dir, narrowed := strings.Cut(source, ":"); !narrowed || slashpath.WithinRelative(name, dir) {
 			ids = append(ids, id)
 		}
 	}

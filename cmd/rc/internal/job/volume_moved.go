@@ -3,10 +3,10 @@ package job
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/text/slashpath"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -55,6 +55,6 @@ func wasDefault(v model.Volume, user string, submitted []string) bool {
 func isSameCopy(v, entry model.Volume) bool {
 	sharesHost := len(v.Hosts) == 0 || slices.ContainsFunc(v.Hosts, entry.IsOn)
 	// A repeated array member mounts a subdirectory.
-	inDir := strings.HasPrefix(v.Dir+"/", entry.Dir+"/")
+	inDir := slashpath.Within(v.Dir, entry.Dir)
 	return entry.Path == v.Path && sharesHost && inDir
 }

@@ -11,9 +11,9 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/local/localpath"
-	"rcd/internal/files/bundle"
 	"rcd/internal/files/volumedir"
 	"rcd/internal/net/overload"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -35,7 +35,7 @@ func (r *Tracker) checkSourceVolumes(sources []string, o client.SubmitOptions) e
 			continue
 		}
 		name = path.Clean(name)
-		requested := func(v model.Volume) bool { return name == "." || bundle.Within(v.Path, name) }
+		requested := func(v model.Volume) bool { return slashpath.WithinRelative(v.Path, name) }
 		resumes := i == len(sources)
 		for _, v := range writer.Volumes {
 			if v.Contains(name) {
@@ -109,7 +109,7 @@ func (r *Tracker) omitFlag(v model.Volume) string {
 	if root == "" && r.again != nil {
 		root = r.again.origin.Sync
 	}
-	if here, err := filepath.Rel(localpath.Real(root), localpath.Real(".")); err == nil && filepath.IsLocal(here) && !r.Elsewhere {
+	if here, inside := localpath.Below(localpath.Real(root), localpath.Real(".")); inside && !r.Elsewhere {
 		name, _ = filepath.Rel(here, name) // both are relative to the project
 	}
 	return "--volume " + textfmt.ShellWord(filepath.ToSlash(name)+"=")

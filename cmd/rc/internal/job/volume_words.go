@@ -26,7 +26,7 @@ func (c Cluster) MountPointArgument(root string, v model.Volume) string {
 
 // VolumeFlag returns the flag that mounts v, with the path in the form that ApplyVolumeFlags expects.
 func (c Cluster) VolumeFlag(root string, v model.Volume) []string {
-	if here, err := filepath.Rel(root, localpath.Real(".")); err == nil && filepath.IsLocal(here) && !c.UnknownDirectory {
+	if here, inside := localpath.Below(root, localpath.Real(".")); inside && !c.UnknownDirectory {
 		if name, err := filepath.Rel(here, v.Path); err == nil {
 			v.Path = filepath.ToSlash(name)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
@@ -56,8 +57,8 @@ func (c *Call) requireProjectOnHosts(ctx context.Context, s *sbatchSettings, r *
 func (r *submission) syncOptions(root string) string {
 	up, _ := filepath.Rel(filepath.FromSlash(r.SubmitDir), root) // both are absolute
 	options := "--sync=" + textfmt.ShellWord(filepath.ToSlash(up))
-	if down, _ := filepath.Rel(root, filepath.FromSlash(r.Dir)); down != "." && filepath.IsLocal(down) {
-		options += " --chdir=" + textfmt.ShellWord(filepath.ToSlash(down))
+	if down, inside := localpath.Below(root, filepath.FromSlash(r.Dir)); inside && down != "." {
+		options += " --chdir=" + textfmt.ShellWord(down)
 	}
 	return options
 }

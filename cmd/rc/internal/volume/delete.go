@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/filecopy"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
@@ -42,18 +43,16 @@ type deletion struct {
 // covers reports whether name, a cleaned path relative to the volume, is at or below one of
 // d.paths.
 func (d *deletion) covers(name string) bool {
-	return slices.ContainsFunc(d.paths, func(deleted string) bool { return isAtOrBelow(name, deleted) })
+	return slashpath.WithinAny(name, d.paths)
 }
 
 // add adds below, a cleaned path relative to the volume, to d.paths. It drops any path that is
 // inside another.
 func (d *deletion) add(below string) {
 	if !d.covers(below) {
-		d.paths = append(slices.DeleteFunc(d.paths, func(name string) bool { return isAtOrBelow(name, below) }), below)
+		d.paths = append(slices.DeleteFunc(d.paths, func(name string) bool { return slashpath.WithinRelative(name, below) }), below)
 	}
 }
-
-func isAtOrBelow(name, dir string) bool { return dir == "." || model.Volume{Path: dir}.Contains(name) }
 
 // volume returns the volume with {user} replaced in its Dir.
 func (d *deletion) volume() model.Volume { return model.Volume{Hosts: d.entry.Hosts, Dir: d.dir} }

@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
@@ -287,7 +288,7 @@ func (f *finder) addAncestors(ctx context.Context, j *wire.Job, ancestors map[st
 	for _, source := range append(slices.Clip(sources), j.Resume) {
 		id, only, _ := strings.Cut(source, ":")
 		only = path.Clean(only)
-		overlaps := f.entry.Contains(only) || files.Covers([]string{only}, f.entry.Path)
+		overlaps := f.entry.Contains(only) || slashpath.WithinRelative(f.entry.Path, only)
 		if _, isJob := model.ParseJobID(id); !isJob || !overlaps || ancestors[id] {
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/files/filename"
@@ -45,9 +45,9 @@ type outputSyncer struct {
 func (s *Session) findOutputPath(typed string) (entry int, below string) {
 	local := s.localPath(volumeentry.MountPoint(s.File.Root, s.File.Here, typed))
 	for i, e := range s.File.Entries {
-		below, err := filepath.Rel(s.localPath(e.Path), local)
-		if err == nil && filepath.IsLocal(below) && e.Mode == model.VolumeOutputs && typed != "" {
-			return i, filepath.ToSlash(below)
+		below, inside := localpath.Below(s.localPath(e.Path), local)
+		if inside && e.Mode == model.VolumeOutputs && typed != "" {
+			return i, below
 		}
 	}
 	return -1, ""

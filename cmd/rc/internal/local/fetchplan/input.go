@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/local/mirror"
-	"rcd/internal/files/bundle"
+	"rcd/internal/text/slashpath"
 )
 
 // Input is everything that a plan depends on. Paths are slash-separated and relative to the
@@ -75,7 +75,7 @@ type Job struct {
 func (j Job) StartedFrom(other mirror.Job, name string) bool {
 	return slices.ContainsFunc(j.Sources, func(source string) bool {
 		id, only, _ := strings.Cut(source, ":")
-		return id == other.ID && within(name, path.Clean(only))
+		return id == other.ID && slashpath.WithinRelative(name, path.Clean(only))
 	})
 }
 
@@ -89,10 +89,8 @@ func (j Job) Inherits(name string, o mirror.Output) bool {
 
 // InScope reports whether a path was requested.
 func (j Job) InScope(name string) bool {
-	return len(j.Scope) == 0 || slices.ContainsFunc(j.Scope, func(dir string) bool { return within(name, dir) })
+	return len(j.Scope) == 0 || slashpath.WithinAny(name, j.Scope)
 }
-
-func within(name, dir string) bool { return dir == "." || bundle.Within(name, dir) }
 
 // Kind is the type of a directory entry.
 type Kind int

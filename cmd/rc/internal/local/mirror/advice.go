@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/model"
 )
@@ -28,7 +29,7 @@ func IsLeft(tree *worktree.Tree, name string) bool {
 	if onlyVolumes(tree, name) {
 		return false
 	}
-	if slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") }) {
+	if slices.ContainsFunc(tree.Left, func(left string) bool { return slashpath.Within(name, left) }) {
 		return true
 	}
 	isDataBelow := func(left string) bool {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -120,7 +120,7 @@ func (r *Record) receivesAside(tree *worktree.Tree, j Job, sources []string) boo
 	for name, entry := range r.Aside[j].Entries {
 		supplied := slices.ContainsFunc(sources, func(source string) bool {
 			id, dir, _ := strings.Cut(source, ":")
-			return id == j.ID && bundle.Within(name, path.Clean(dir))
+			return id == j.ID && slashpath.Within(name, path.Clean(dir))
 		})
 		if entry.At != "" && !supplied && !tree.Excludes(name, false) {
 			return false

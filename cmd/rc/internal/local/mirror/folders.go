@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/files/bundle"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -216,7 +216,7 @@ func (o *Outgoing) warnOfStaleSources(r *Record, tree *worktree.Tree) {
 func (o *Outgoing) delivers(r *Record, name string, by Job) bool {
 	for _, source := range slices.Backward(o.Sources) { // the last source wins
 		id, dir, _ := strings.Cut(source, ":")
-		if dir = path.Clean(dir); dir != "." && !bundle.Within(name, dir) {
+		if dir = path.Clean(dir); !slashpath.WithinRelative(name, dir) {
 			continue
 		}
 		if id == by.ID {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/files/worktree"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfile"
@@ -145,7 +146,7 @@ func AppendStep(label, dir string, lines ...string) suggest.Step {
 func argument(name string) string {
 	here, _ := os.Getwd() // on error, the path stays absolute
 	here, _ = filepath.EvalSymlinks(here)
-	if short, err := filepath.Rel(here, name); err == nil && filepath.IsLocal(short) && short != "." && short[0] != '-' {
+	if short, inside := localpath.Below(here, name); inside && short != "." && short[0] != '-' {
 		name = short
 	}
 	return filepath.ToSlash(name)

@@ -10,8 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/internal/files/bundle"
+	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/files/worktree"
+	"rcd/internal/text/slashpath"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
@@ -210,7 +211,7 @@ func (a Advisor) ways(p *volumePlan, jobID string) []suggest.Step {
 	var ways []suggest.Step
 	// Adding a volume again would not help a job that omits it.
 	for _, volume := range p.existing {
-		inside := func(dir string) bool { return bundle.Within(dir, volume) }
+		inside := func(dir string) bool { return slashpath.Within(dir, volume) }
 		if slices.ContainsFunc(dirs, inside) {
 			ways = append(ways, suggest.Advice(fmt.Sprintf("Use the existing volume %q, which new jobs mount unless --volume or a profile omits it", volume)))
 			dirs = slices.DeleteFunc(dirs, inside)
@@ -355,12 +356,9 @@ func (a Advisor) ForOutside(root, mountPoint, source string) []suggest.Step {
 
 // isPersonal reports whether a local directory is in the user's home or beside the project at root.
 func isPersonal(root, dir string) bool {
-	// After an error, home is "", which filepath.Rel rejects as a base for an absolute path.
+	// After an error, home is "", which contains no absolute path.
 	home, _ := os.UserHomeDir()
-	return slices.ContainsFunc([]string{home, filepath.Dir(root)}, func(top string) bool {
-		relative, err := filepath.Rel(top, dir)
-		return err == nil && filepath.IsLocal(relative)
-	})
+	return slices.ContainsFunc([]string{home, filepath.Dir(root)}, func(top string) bool { return localpath.Within(dir, top) })
 }
 
 // ForNew suggests a volume for a directory that jobs need to create outside the project at root.

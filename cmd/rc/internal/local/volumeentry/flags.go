@@ -98,7 +98,7 @@ func Set(all model.Volumes, entry model.Volume) model.Volumes {
 // .rc.yaml.
 func ApplyFlags(all model.Volumes, sources Sources, flags []string, root, here string) (model.Volumes, error) {
 	root, here = localpath.Real(root), localpath.Real(here)
-	if relative, err := filepath.Rel(root, here); err != nil || !filepath.IsLocal(relative) {
+	if !localpath.Within(here, root) {
 		here = root
 	}
 	for _, text := range flags {
