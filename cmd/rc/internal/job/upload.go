@@ -2,6 +2,7 @@ package job
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -119,7 +120,7 @@ func (u *upload) has(name string) bool { return exists(u.dir + "/" + name) }
 // sourcesOf returns the jobs whose values in --from include a path.
 func sourcesOf(name string, sources []string) (ids []string) {
 	for _, source := range sources {
-		if id, dir, narrowed := strings.Cut(source, ":"); !narrowed || slashpath.WithinRelative(name, dir) {
+		if id, dir, narrowed := strings.Cut(source, ":"); !narrowed || slashpath.WithinRelative(name, path.Clean(dir)) {
 			ids = append(ids, id)
 		}
 	}
