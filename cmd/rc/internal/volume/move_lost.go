@@ -93,7 +93,7 @@ func (s *Session) lostHostError(ctx context.Context, err error, to string, then 
 
 // planRecovery adds to r the commands that make v available on the host named by to.
 func (s *Session) planRecovery(ctx context.Context, r *recovery, v located, to string) {
-	profile := s.File.SourceOf(v.entry).Slot.Profile
+	profile := s.File.SourceOf(v.entry).Profile
 	hosts := append(s.survivors(v.Hosts), to)
 	add := func(flags ...string) []string { return s.commandInProfile(profile, "add", v.Path, flags...) }
 	on := strings.Join(hosts, ",")
