@@ -149,3 +149,19 @@ while read pid event; do [ $pid = $$ ] || ! grep -qs "^State:.[^ZX]" /proc/$pid/
 		t.Errorf("first hook alive: %v, two at a time: %v, %d jobs, hooks\n%s", proc.Alive(id), exists(b.dir, "together"), lines(b.dir+"/jobs"), read(t, b.dir, "runs"))
 	}
 }
+
+func TestAnAgentThatStopsBetweenOnAcquireAndTheShimRunsOnRelease(t *testing.T) {
+	b := newHooked(t, never, "", "")
+	a := newTestAgent(t, b.Config)
+	a.deps.reached = func(p point) {
+		if p == atFenceRaised {
+			a.stop()
+		}
+	}
+	a.Order(t.Context(), serveBundle(a, "true", nil).order(1, 1))
+	<-a.ctx.Done()
+	a.close(a.stop)
+	if got, want := b.ran("gpu0"), "acquire box:gpu0 j-1 ann\nrelease box:gpu0 j-1 ann\n"; got != want {
+		t.Errorf("ran %q, want %q", got, want)
+	}
+}
