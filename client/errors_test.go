@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/codec"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
@@ -121,5 +122,16 @@ func TestAnOutageSuggestsACommandOnlyIfAControllerResponds(t *testing.T) {
 		if text := c.outage.Error() + c.outage.Message(); strings.Contains(text, "Of the node") {
 			t.Errorf("%q contains the step of a node", text)
 		}
+	}
+}
+
+func TestAHostCannotSuggestACommandInAStream(t *testing.T) {
+	payload := map[int]any{1: wire.CodeNotFound, 2: "no such job", 4: []wire.Step{suggest.Run("Repair it", "false")}}
+	refusal, err := wire.Frame{Type: wire.FrameError, Payload: codec.MustMarshal(payload)}.Failure()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := suggest.Of(translate(&refusal)).Steps; len(got) != 1 || got[0].Command() != "rc jobs" {
+		t.Errorf("got the steps %q, want only rc jobs", got)
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rcd/internal/text/steps"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/relay"
@@ -264,10 +266,13 @@ func translate(err error) error {
 		return &OutputError{Err: sink.Err}
 	}
 	if refusal, ok := errors.AsType[*wire.StreamError](err); ok {
-		return &APIError{Code: refusal.Code, Message: refusal.Message, Steps: refusal.Steps}
+		return newAPIError(0, refusal.Code, suggest.Text(refusal.Message).With(streamSteps[refusal.Code]))
 	}
 	return err
 }
+
+// streamSteps maps the code of a wire.StreamError to its next step.
+var streamSteps = map[string]wire.Step{wire.CodeNotFound: steps.ListJobs, "not_job_owner": steps.ShowSelf}
 
 // stream is the state of one call of Stream. Its methods run in the goroutine of the caller.
 type stream struct {

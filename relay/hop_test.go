@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"reflect"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -172,7 +171,7 @@ func TestHopForwardsAnError(t *testing.T) {
 				_, _, err := Follow(t.Context(), leader.dial, 0, &deck{}, FollowOptions{})
 				leader.wait()
 				var got *wire.StreamError
-				if !errors.As(err, &got) || !reflect.DeepEqual(got, refusal) {
+				if !errors.As(err, &got) || *got != *refusal {
 					t.Fatal(err)
 				}
 			})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -158,7 +157,7 @@ func TestReceiveReturnsErrorsOfTheOtherSide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, err, _ := receiveFrom(t.Context(), 0, []wire.Frame{wire.ErrorFrame(wire.StreamError{Code: "c", Message: "m"})}, func(net.Conn) {})
 		var failure *wire.StreamError
-		if !errors.As(err, &failure) || !reflect.DeepEqual(*failure, wire.StreamError{Code: "c", Message: "m"}) {
+		if !errors.As(err, &failure) || *failure != (wire.StreamError{Code: "c", Message: "m"}) {
 			t.Errorf("error: %v", err)
 		}
 		_, _, err, _ = receiveFrom(t.Context(), 0, []wire.Frame{wire.MovedFrame(wire.StreamMoved{Hint: "h"})}, func(net.Conn) {})

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -308,7 +307,7 @@ func TestSendReportsTheErrorOfItsSource(t *testing.T) {
 				}
 				last := got[len(got)-1]
 				failure, err := last.Failure()
-				if err != nil || !reflect.DeepEqual(failure, c.want) {
+				if err != nil || failure != c.want {
 					t.Errorf("the reader received %+v, %v", failure, err)
 				}
 				var text string

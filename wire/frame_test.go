@@ -10,7 +10,6 @@ import (
 	"io"
 	"math"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -130,7 +129,7 @@ func TestFramePayloadRoundTrip(t *testing.T) {
 		t.Errorf("moved: %+v, %v", moved, err)
 	}
 	wantErr := StreamError{Code: "c", Message: "m", Retry: true}
-	if e, err := ErrorFrame(wantErr).Failure(); err != nil || !reflect.DeepEqual(e, wantErr) {
+	if e, err := ErrorFrame(wantErr).Failure(); err != nil || e != wantErr {
 		t.Errorf("error: %+v, %v", e, err)
 	}
 	if _, err := EndFrame(5, wantEnd).Gap(); !errors.Is(err, ErrFrameMalformed) {

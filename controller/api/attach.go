@@ -111,7 +111,7 @@ func (s *server) openAttach(ctx context.Context, who auth.Identity, want output)
 		return func(conn net.Conn) { splice(ctx, conn, s.privateAtFirstKey(ctx, who, job, far)) }, nil
 	}
 	if refused, ok := errors.AsType[*wire.StreamError](err); ok {
-		return nil, forwardedRefusal(http.StatusBadRequest, refused.Code, refused.Message, refused.Steps)
+		return nil, &refusal{status: http.StatusBadRequest, code: refused.Code, message: refused.Message}
 	}
 	if !errors.Is(err, ErrHostAway) {
 		return nil, err

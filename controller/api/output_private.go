@@ -74,7 +74,7 @@ func (v *view) checkStream(who auth.Identity, job *model.Job, submitter string, 
 func sharingAdvice(who auth.Identity, job *model.Job, next suggest.Message) (allowed string, advice suggest.Message) {
 	if !hasPersonalToken(who) || job.Account() == "" {
 		return "its owner", next.Within("", ", or an administrator can open all logs, with any credentials in them, to everyone").
-			With(suggest.RC("Open all logs", "settings", "private_output", "0"))
+			With(suggest.RC("Expose all logs and their credentials", "settings", "private_output", "0"))
 	}
 	users := []string{job.Account(), who.Name}
 	slices.Sort(users)
@@ -125,8 +125,8 @@ func (w whileAllowed) Next(ctx context.Context) (relay.Record, error) {
 		return nil, err
 	}
 	if row := v.Job(w.job.Number); row == nil || !v.mayRead(w.reader, row) {
-		m := suggest.Textf("the output of job %s has become private; ask %s for it", w.job.ID(), w.job.Submitter).With(steps.ShowSelf)
-		return nil, &wire.StreamError{Code: string(command.NotJobOwner), Message: m.String(), Steps: m.Steps}
+		return nil, &wire.StreamError{Code: string(command.NotJobOwner),
+			Message: "the output of job " + w.job.ID() + " has become private; ask " + w.job.Submitter + " for it"}
 	}
 	return record, nil
 }

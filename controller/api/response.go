@@ -203,7 +203,7 @@ func (r *refusal) body() wire.Error {
 	return wire.Error{Code: r.code, Message: r.explanation().String(), Steps: r.steps, UserPaused: r.userPaused, ShortJobsOnly: r.shortJobsOnly}
 }
 
-// forwardedRefusal reverses body, for an error from another controller or a host.
+// forwardedRefusal reverses body, for an error from another controller.
 func forwardedRefusal(status int, code, message string, next []wire.Step) *refusal {
 	m := suggest.Detach(message, next)
 	return &refusal{status: status, code: code, message: m.Text, steps: m.Steps}
