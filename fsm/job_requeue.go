@@ -55,7 +55,7 @@ func (t *txn) checkRequeueKind(j *model.Job) outcome {
 		return reject(command.NotRequeueable, "job %s has already ended (%s)", j.ID(), j.State).with(t.againStep("Run it as a new job", j))
 	case j.Hold != 0:
 		return reject(command.NotRequeueable, "job %s runs inside %s and has no place in the queue; kill it", j.ID(), model.JobID(j.Hold)).
-			with(t.againStep("Then run it as a new job", j))
+			with(t.againStep("When it has ended, run it as a new job", j))
 	}
 	return outcome{}
 }
@@ -65,11 +65,11 @@ func (t *txn) checkRequeue(j *model.Job) outcome { return t.checkRequeueOf(j, t.
 
 // checkRequeueOf is the part of checkRequeue that needs no transaction.
 func (v *View) checkRequeueOf(j *model.Job, endedElsewhere bool) outcome {
-	again := v.againStep("Then run it as a new job", j)
+	again := v.againStep("When it has ended, run it as a new job", j)
 	const instead = "let it finish, or kill it"
 	switch {
 	case pastRequeue(j):
-		return reject(command.NotRequeueable, "job %s is ending (%s); wait until it has ended", j.ID(), j.KillBy).with(again)
+		return reject(command.NotRequeueable, "job %s is ending (%s)", j.ID(), j.KillBy).with(again)
 	case submissionLost(j):
 		return reject(command.NotRequeueable, "job %s cannot start again, because %s; let it finish, or kill it and submit it again", j.ID(), lostSubmission)
 	case j.Stdio != model.StdioLogs:

@@ -237,7 +237,7 @@ func (v *view) service(name string) (*model.Service, error) {
 		names = append(names, s.Name)
 	}
 	if meant := nearest.Word(name, names); meant != "" {
-		return nil, refuse(wire.CodeNotFound, "no such service %.50q; did you mean %q?", name, meant).with(steps.ListServices)
+		return nil, refuse(wire.CodeNotFound, "no such service %.50q (did you mean %q?)", name, meant).with(steps.ListServices)
 	}
 	return nil, refuse(wire.CodeNotFound, "no such service %.50q", name).with(steps.ListServices)
 }
