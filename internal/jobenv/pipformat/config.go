@@ -10,7 +10,10 @@ type Setting struct {
 }
 
 // Option returns the key as the name of a command-line option, such as index-url.
-func (s Setting) Option() string { return strings.ReplaceAll(strings.ToLower(s.Key), "_", "-") }
+// Like pip, it accepts a key that begins with "--".
+func (s Setting) Option() string {
+	return strings.TrimPrefix(strings.ReplaceAll(strings.ToLower(s.Key), "_", "-"), "--")
+}
 
 // ParseConfig returns the settings of a configuration file in order, and skips invalid lines. As in
 // pip, a line continues a value if it is indented more than the key, and only whole lines are comments.

@@ -20,8 +20,10 @@ func TestConfigurationFilesAreReadAsPipReadsThem(t *testing.T) {
 			t.Errorf("%q has the settings %q, want %q", text, got, want)
 		}
 	}
-	if got := (Setting{Key: "Index_URL"}).Option(); got != "index-url" {
-		t.Errorf("the option is %q, want index-url", got)
+	for _, key := range []string{"Index_URL", "--index-url"} {
+		if got := (Setting{Key: key}).Option(); got != "index-url" {
+			t.Errorf("the option of %q is %q, want index-url", key, got)
+		}
 	}
 }
 
