@@ -491,11 +491,14 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			}
 		}
 		if note, ok := e.(job.PackageNote); ok {
-			_, warns := note.Event.(job.Warning)
-			if a.outcome != nil && !warns {
+			w, warns := note.Event.(job.Warning)
+			if a.outcome != nil {
+				if warns { // its steps are only the wrapped lines of its text
+					a.outcome.warn(suggest.Text(suggest.Message(w).String()))
+				}
 				return
 			}
-			if a.outcome == nil && !markShown(note.Topic) {
+			if !markShown(note.Topic) {
 				return
 			}
 			e = note.Event

@@ -39,7 +39,7 @@ func (s scope) message(m suggest.Message) suggest.Message {
 	if s == (scope{}) {
 		return m
 	}
-	return suggest.Text(s.prose(m.Text)).With(s.steps(m.Steps)...)
+	return suggest.Message{Text: s.prose(m.Text), Steps: s.steps(m.Steps)}
 }
 
 // steps returns a copy of steps with the flags in each rc command.

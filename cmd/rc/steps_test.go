@@ -22,6 +22,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/cmd/rc/internal/job"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
@@ -181,5 +182,18 @@ func TestStepsRepeatTheScopeOfTheCommandLine(t *testing.T) {
 	const want = "first run rc again --context 'my lab' --as bob --failed a-1, or see rc jobs"
 	if got := s.prose("first run rc again --failed a-1, or see rc jobs"); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestTheWrappedLinesOfAPackageWarningStayText(t *testing.T) {
+	warning := suggest.Message{Text: "some packages are missing",
+		Steps: suggest.AdviceList("a was installed", "from a URL", "b was installed", "from a URL")}
+	if got := (scope{context: "lab"}).message(warning); got.String() != warning.String() {
+		t.Errorf("with --context, got %q, want %q", got, warning)
+	}
+	a := &app{outcome: &outcome{}}
+	a.cluster(nil).Events(job.PackageNote{Event: job.Warning(warning)})
+	if o := a.outcome; len(o.steps) > 0 || len(o.warnings) != 1 || o.warnings[0].String() != warning.String() {
+		t.Errorf("got the steps %q and the warnings %q, want only the warning %q", o.steps, o.warnings, warning)
 	}
 }
