@@ -52,7 +52,7 @@ func (r *Tracker) StopArray(ctx context.Context, id string) suggest.Message {
 	case errors.Is(err, client.ErrNotCancellable):
 		return suggest.Text("array " + id + " had already ended").With(suggest.RC("Results", "describe", id))
 	case err != nil:
-		return suggest.Textf("could not stop array %s: %s", id, failure.Text(err)).With(suggest.RC("Stop", "kill", id))
+		return failure.Message(err).Within("could not stop array "+id+": ", "").With(suggest.RC("Stop", "kill", id))
 	}
 	r.Array = stopped
 	return describe.ArrayStop(stopped)

@@ -267,7 +267,7 @@ type OutputFailed struct {
 }
 
 func (e OutputFailed) String() string {
-	text := OutputIncomplete{JobID: e.JobID, Reason: failure.Text(e.Err)}.String()
+	text := OutputIncomplete{JobID: e.JobID, Reason: failure.Message(e.Err).Text}.String()
 	if e.Stored {
 		text += "; print all of it with: rc logs " + e.JobID
 	}
@@ -297,7 +297,7 @@ type SessionFailed struct {
 }
 
 func (e SessionFailed) String() string {
-	return fmt.Sprintf("could not send a heartbeat for %s: %s; it ends within %s", e.Name, failure.Text(e.Err), human.Duration(e.Session))
+	return fmt.Sprintf("could not send a heartbeat for %s: %s; it ends within %s", e.Name, failure.Message(e.Err).Text, human.Duration(e.Session))
 }
 
 // Reserved is a new end of a hold.

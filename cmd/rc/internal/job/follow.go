@@ -52,7 +52,7 @@ func (r *Tracker) OutputEnded(end client.StreamEnd, err error) error {
 	case term.BrokenPipe(err):
 		return r.outputClosed(err, "stdout was closed")
 	case r.Attached() && (errors.As(err, new(*client.OutputError)) || errors.As(err, new(*client.UploadError))):
-		return r.outputClosed(err, failure.Text(err))
+		return r.outputClosed(err, failure.Message(err).Text)
 	}
 	return err
 }

@@ -122,7 +122,7 @@ func (r *Tracker) cancelOrDetach() error {
 	case asked:
 		said = append(said, suggest.Text(describe.Stop(r.Job)))
 	case err != nil:
-		said = append(said, suggest.Textf("interrupted; could not read the state of job %s: %s", id, failure.Text(err)))
+		said = append(said, failure.Message(err).Within("interrupted; could not read the state of job "+id+": ", ""))
 		said = append(said, suggest.Text("it may be queued or running").With(r.FollowStep(), suggest.RC("Stop", "kill", id)))
 	case client.Terminal(r.Job):
 		logs := r.FollowStep().Labeled("Logs")
@@ -210,7 +210,7 @@ func (r *Tracker) stopExec(why string, code int) error {
 	case err == nil:
 		said = append(said, suggest.Textf("%s; job %s had already ended%s%s", why, r.Job.ID, describe.HowEnded(r.Job), r.holdContinues()))
 	default:
-		said = append(said, suggest.Textf("%s; could not stop job %s: %s", why, r.Job.ID, failure.Text(err)))
+		said = append(said, failure.Message(err).Within(why+"; could not stop job "+r.Job.ID+": ", ""))
 		until := ""
 		if r.hold != "" {
 			until = " until " + r.Target + " ends"

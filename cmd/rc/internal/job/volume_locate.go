@@ -3,6 +3,7 @@ package job
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"path"
 	"slices"
@@ -190,7 +191,8 @@ func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, 
 		}
 	}
 	if !answered {
-		return refuseVolume(suggest.Textf("cannot check whether you have confirmed %s as output volume %q: %s; try again later", v.Location(), v.Path, failure.Text(failed)).
+		return refuseVolume(failure.Message(failed).
+			Within(fmt.Sprintf("cannot check whether you have confirmed %s as output volume %q: ", v.Location(), v.Path), "; try again later").
 			With(suggest.RC("See", "hosts")))
 	}
 	return refuseVolume(suggest.Textf(".rc.yaml puts output volume %q in %s, where your jobs could overwrite someone else's files", v.Path, v.Location()).
