@@ -124,6 +124,6 @@ func (t *txn) signOut(number uint64) outcome {
 		}
 		return outcome{}
 	}
-	return reject(command.NotFound, "this token is not from a sign-in; an administrator can revoke it with: rc token revoke ID").
+	return reject(command.NotFound, "this token is not from a sign-in; an administrator can use rc token revoke ID to revoke it").
 		with(steps.ListTokens)
 }

@@ -83,7 +83,7 @@ func (v *View) checkGuestCopy(row *model.Job, host string) outcome {
 	const closed = "host %s belongs to group %s, which does not allow guests, "
 	switch of := v.jobs.get(row.Of); {
 	case of == nil:
-		return reject(command.HostOfGroup, closed+"so you can only download the files of your jobs there; use: rc cp --no-clobber JOB:PATH .", host, group).
+		return reject(command.HostOfGroup, closed+"so you can only use rc cp --no-clobber JOB:PATH DIR to download the files of your jobs there", host, group).
 			with(steps.ListGroups)
 	case of.AwaitsFiles() && !of.State.Terminal():
 		return reject(command.HostOfGroup, closed+"so job %s cannot receive its files; cancel it, then resubmit it to another host", host, group, of.ID()).

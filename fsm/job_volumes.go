@@ -49,7 +49,7 @@ func (t *txn) blameVolumes(s *model.JobSpec, rejection outcome) outcome {
 		rejection.Message = fmt.Sprintf("the job's volumes are on %s, but the cluster has no such host; correct the volumes in .rc.yaml or --volume", hostList(hosts))
 		rejection.Steps = []suggest.Step{steps.ListHosts}
 	case s.Hosts > 1 && t.meta.Feature >= levelMultiNodeAdvice:
-		rejection.Message = multiNodeAdvice(s, hosts)
+		rejection.Message, rejection.Steps = multiNodeAdvice(s, hosts), nil // it ends with its own command
 	default:
 		rejection.Message = fmt.Sprintf("the job's volumes restrict it to %s, but its requirements need other hosts; request less, or move the volumes with rc volume move", hostList(hosts))
 	}

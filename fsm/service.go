@@ -72,10 +72,10 @@ func (v *View) checkServiceOwner(old, s *model.Service) outcome {
 	}
 	switch {
 	case own >= model.MaxServicesOfUser:
-		return reject(command.LimitExceeded, "you have %d services, which is the limit; remove one with: rc service rm NAME", own).
+		return reject(command.LimitExceeded, "you have %d services, which is the limit; use rc service rm NAME to remove one", own).
 			with(steps.ListServices)
 	case v.services.len() >= model.MaxServices:
-		return reject(command.LimitExceeded, "the cluster has %d services, which is the limit; remove one with: rc service rm NAME", model.MaxServices).
+		return reject(command.LimitExceeded, "the cluster has %d services, which is the limit; use rc service rm NAME to remove one", model.MaxServices).
 			with(steps.ListServices)
 	}
 	return outcome{}

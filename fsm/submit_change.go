@@ -45,7 +45,7 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 		}
 	}
 	if j.Template != nil && (b.Priority != nil || b.Name != nil) {
-		return reject(command.NotChangeable, "job %s has the priority and the name of its array; change them for all of its jobs with: rc change %s", j.ID(), model.ArrayID(j.Array)).
+		return reject(command.NotChangeable, "job %s has the priority and the name of its array; use rc change %s to change them for all of its jobs", j.ID(), model.ArrayID(j.Array)).
 			with(steps.ListMembers(model.ArrayID(j.Array)))
 	}
 	if (b.NoResults || b.StopWaiting) && !j.HasDirectory() {
@@ -141,7 +141,7 @@ func refuseAtOnce(j *model.Job) outcome {
 	if j.Template == nil {
 		return reject(command.NotChangeable, "%s is no job of an array with --each; omit --at-once", j.ID()).with(steps.ShowJob(j.ID()))
 	}
-	return reject(command.NotChangeable, "--at-once is a limit of the array of job %s; change it with: rc change %s", j.ID(), model.ArrayID(j.Array)).
+	return reject(command.NotChangeable, "--at-once is a limit of the array of job %s; use rc change %s to change it", j.ID(), model.ArrayID(j.Array)).
 		with(steps.ListMembers(model.ArrayID(j.Array)))
 }
 
@@ -198,7 +198,7 @@ func (t *txn) checkStillQueued(j *model.Job) outcome {
 	case j.State == model.JobQueued:
 		return outcome{}
 	case j.State.Active():
-		return reject(command.NotChangeable, "job %s is %s, and only a queued job can be changed; to give it more time, use: rc extend %[1]s TIME", j.ID(), j.State).
+		return reject(command.NotChangeable, "job %s is %s, and only a queued job can be changed; use rc extend %[1]s TIME to give it more time", j.ID(), j.State).
 			with(showExtend)
 	case j.Kind != model.KindJob:
 		return reject(command.NotChangeable, "%s %s has already ended (%s); request a new one", j.Kind, j.ID(), j.State).with(steps.ShowQueue)

@@ -11,7 +11,6 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/net/pki"
 	"rcd/internal/net/progress"
-	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -90,7 +89,7 @@ func (s *server) join(ctx context.Context, c *call, in wire.JoinRequest) (any, e
 		if c.who.Role == model.RoleAgent || c.who.Role == model.RoleController {
 			next = "rcd join on the host of the " + role
 		}
-		return nil, refuse(wire.CodeForbidden, "the join code has the role %s; use it with %s", role, next).with(steps.ShowSelf)
+		return nil, refuse(wire.CodeForbidden, "the join code has the role %s; use it with %s", role, next)
 	}
 	// Codes that have no use left must not fill the log.
 	table := auth.Table(s.Access)
