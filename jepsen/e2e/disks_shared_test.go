@@ -98,7 +98,8 @@ func TestAJobThatKeepsTheDiskOfTheControllerFullCanBeStopped(t *testing.T) {
 			if message := c.refusedSubmit(named); strings.Contains(message, "--delete") {
 				t.Errorf("another user is told to delete ann's files: %s", message)
 			}
-			cure := regexp.MustCompile(`rc kill .* --delete`).FindString(c.refusedSubmit(named, "--as", "ann"))
+			cure := regexp.MustCompile(`^.*Stop it: (rc kill .* (j-\d+)) When it has ended, delete its files: (rc files .* --delete)$`).
+				ReplaceAllString(c.refusedSubmit(named, "--as", "ann"), "$1; rc wait $2; $3")
 			(&paster{t: t, c: c, dir: t.TempDir()}).types(0, cure)
 			c.waitFiles(c.Agent, "j-*/big", 0)
 			if out := c.UntilRC("run", "-d", "box:gpu1", "--", "echo", "works"); out != "works\n" {

@@ -60,7 +60,7 @@ func TestAJobShowsWhatHasDisturbedIt(t *testing.T) {
 	must(t, os.WriteFile(gate, nil, 0o600))
 	_, err = io.Copy(io.Discard, stdout)
 	must(t, errors.Join(err, run.Wait()))
-	if want := "heat throttled gpu0; a process outside rc used gpu1;"; strings.Count(stderr.String(), want) != 1 {
+	if want := "heat throttled gpu0; a process outside rc used gpu1. Show the job: rc describe j-1"; strings.Count(stderr.String(), want) != 1 {
 		t.Errorf("rc run printed %q, want %q", &stderr, want)
 	}
 	described := h.MustRC("describe", "j-1")
@@ -153,7 +153,7 @@ func TestRunReportsADisturbanceOnAnyOfItsHosts(t *testing.T) {
 	if described := h.MustRC("describe", "j-1"); !regexp.MustCompile(`(?s)box:gpu0 +none.*other:gpu0 +about`).MatchString(described) {
 		t.Errorf("rc describe lacks the throttling of a host:\n%s", described)
 	}
-	if want := "heat throttled other:gpu0;"; strings.Count(stderr.String(), want) != 1 {
+	if want := "heat throttled other:gpu0. Show the job: rc describe j-1"; strings.Count(stderr.String(), want) != 1 {
 		t.Errorf("rc run printed %q, want %q", &stderr, want)
 	}
 }
