@@ -149,11 +149,14 @@ func layer(t *testing.T, files map[string]string) *bytes.Buffer {
 		}
 	}
 	for name, text := range files {
-		kind := byte(tar.TypeReg)
+		kind, mode := byte(tar.TypeReg), int64(0o755)
 		if strings.HasSuffix(name, "/") {
 			kind = tar.TypeDir
 		}
-		add(tar.Header{Typeflag: kind, Name: name, Mode: 0o755, Size: int64(len(text))}, text)
+		if path.Base(name) == "tmp" { // a tmpfs can take the mode of its mount point
+			mode = 0o1777
+		}
+		add(tar.Header{Typeflag: kind, Name: name, Mode: mode, Size: int64(len(text))}, text)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
