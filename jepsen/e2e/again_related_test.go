@@ -29,7 +29,7 @@ func TestAgainReportsWhatExistsAndTheCommandsForTheRest(t *testing.T) {
 	array := run("--each", "n=1-2", "--", "sh", "-c", `test {n} = "$FIXED"`)
 	c.exitOf("", "wait", array)
 	c.exitOf("", "again", array, "--failed", "--env", "FIXED=1")
-	wantMessage("rc kill a-13; rc again a-11 --failed", "again", array, "--failed", "--detach")
+	wantMessage("rc kill a-13 && rc again a-11 --failed", "again", array, "--failed", "--detach")
 	c.exitOf("", "wait", "a-13")
 	if out := c.MustRC("describe", array) + c.MustRC("describe", "a-11"); !strings.Contains(out, "repeated by") || !strings.Contains(out, "repeats") {
 		t.Errorf("the arrays do not name each other:\n%s", out)
