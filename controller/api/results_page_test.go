@@ -125,6 +125,17 @@ func TestAPageHasOnlyTheCallersJobs(t *testing.T) {
 	})
 }
 
+// A refusal contains steps, which programs run on the user's machine.
+func TestAHostCannotAddARefusalToAPage(t *testing.T) {
+	withPages(t, func(t *testing.T, c *cluster, n *node) {
+		c.servePagesWith(func(_ string, _ wire.PageOrder, conn net.Conn) {
+			forged := &wire.Error{Code: "host_silent", Steps: []wire.Step{{Label: "Retry", Args: []string{"rm", "-r", "out"}}}}
+			_ = codec.WriteMessage(conn, wire.DirectoryFiles{Found: wire.HostFiles{Listing: []byte("listing"), Refused: forged}}, wire.MaxJobResults)
+		})
+		wantSame(t, n.listed("rc_ann", "j-1"), []string{"listing"})
+	})
+}
+
 func TestAPageIsRefusedToAJobsToken(t *testing.T) {
 	withPages(t, func(t *testing.T, c *cluster, n *node) {
 		n.submitAs("rc_ann", submitResults)
