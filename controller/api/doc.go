@@ -9,7 +9,5 @@
 // outcome is unknown.
 //
 // Start with Backend, then read New and routes.go (all routes with their OpenAPI description),
-// write.go (changes) and read.go. server_aliases.go names the parts below internal: the event log, the
-// decisions for audits, token checks and the protocol between controllers.
-// DESIGN.md lists the topics of the files.
+// write.go (changes) and read.go. DESIGN.md lists the topics of the files.
 package api
