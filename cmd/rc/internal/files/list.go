@@ -100,6 +100,7 @@ type Place struct {
 	rank      *wire.Job       // set if Host is not empty
 	transfers *Transfers      // see Query.Transfers
 	attempt   uint32          // the job attempt that the file comes from
+	final     bool            // the job had stopped writing when this copy was stored or listed
 	reader    *reader         // the reader that listed the file; nil in a Volume
 }
 
@@ -164,6 +165,8 @@ type Query struct {
 	FetchID string
 	// Members, if not nil, saves OfArray a request. The caller must have just read it.
 	Members *wire.ArrayMembers
+
+	hostsFirst bool // list results on their hosts, and use the controllers only if that fails
 }
 
 // Of lists the results for a user-supplied job ID or array ID.

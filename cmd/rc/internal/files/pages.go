@@ -31,8 +31,10 @@ const maxPrefetched = 64 << 20
 // except while it prefetches.
 type reader struct {
 	*client.Client
-	fetchID string
-	small   bool // Query.Contents
+	fetchID    string
+	small      bool       // Query.Contents
+	hostsFirst bool       // Query.hostsFirst
+	transfers  *Transfers // Query.Transfers
 
 	mu      sync.Mutex // guards the next three fields during a prefetch
 	jobs    map[string]*prefetched
@@ -57,6 +59,7 @@ type prefetched struct {
 func newReader(c *client.Client, q Query) *reader {
 	return &reader{
 		Client: c, fetchID: cmp.Or(q.FetchID, client.NewRequestID()), small: q.Contents,
+		hostsFirst: q.hostsFirst, transfers: q.Transfers,
 		jobs: map[string]*prefetched{}, objects: map[string][]byte{},
 	}
 }
@@ -160,7 +163,7 @@ func (r *reader) nextQueries(view *wire.JobView, q Query) (queries []wire.Result
 		}
 		return queries
 	}
-	prefersStored := stored.SourceOf(job, scopeOf(job, q.Path, q.Only)) == stored.ControllersFirst
+	prefersStored := !r.hostsFirst && stored.SourceOf(job, scopeOf(job, q.Path, q.Only)) == stored.ControllersFirst
 	if prefersStored {
 		askControllers(job.ID, wire.StoredAll)
 	}
@@ -176,7 +179,7 @@ func (r *reader) nextQueries(view *wire.JobView, q Query) (queries []wire.Result
 		case prefersStored, rank.Work.StoredVersion() == nil:
 		case host != nil && whyUnlisted(host) != nil:
 			askControllers(rank.ID, wire.StoredAll)
-		case hasOnlyRestOnHost(&rank):
+		case !r.hostsFirst && hasOnlyRestOnHost(&rank):
 			askControllers(job.ID, wire.StoredNamed)
 		}
 	}

@@ -21,34 +21,42 @@ type source struct {
 }
 
 // Pull downloads one job's regular files into the directory to, preserving their relative paths.
-// Each file is read from the location where it was listed. Missing or unreadable files are skipped
-// with a note. Pull returns the number of bytes transferred, and sets only Done and Sent in
-// progress reports.
+// Each file is read from the location where it was listed, unless that copy is gone (see
+// readEitherCopy). Missing or unreadable files are skipped with a note. Pull returns the number of
+// bytes transferred, and sets only Done and Sent in progress reports.
 func Pull(ctx context.Context, c *client.Client, submitter string, wanted []File, to string, o filecopy.Options) (sent int64, err error) {
+	var done int64
+	report := o.Progress
+	o.Silence = client.DefaultCopySilence
+	o.Progress = func(p filecopy.Progress) { report(filecopy.Progress{Done: done + p.Done, Sent: sent + p.Sent}) }
+	err = readEitherCopy(ctx, wanted, func(files []File) error {
+		done = 0 // a second call counts the completed files again
+		for from, paths := range pathsBySource(files) {
+			_, result, err := client.ResumeCopy(ctx, client.CopyOptions{Options: o}, func() (string, filecopy.Result, error) {
+				result, err := from.pull(ctx, c, submitter, paths, to, o)
+				sent += result.Sent
+				return "", result, err
+			})
+			if err != nil {
+				return err
+			}
+			done += result.Bytes
+		}
+		return nil
+	})
+	return sent, err
+}
+
+func pathsBySource(files []File) map[source]map[string]bool {
 	bySource := map[source]map[string]bool{}
-	for _, f := range wanted {
+	for _, f := range files {
 		from := source{f.stored, f.rank, f.transfers}
 		if bySource[from] == nil {
 			bySource[from] = map[string]bool{}
 		}
 		bySource[from][f.Path] = true
 	}
-	var done int64
-	report := o.Progress
-	o.Silence = client.DefaultCopySilence
-	o.Progress = func(p filecopy.Progress) { report(filecopy.Progress{Done: done + p.Done, Sent: sent + p.Sent}) }
-	for from, paths := range bySource {
-		_, result, err := client.ResumeCopy(ctx, client.CopyOptions{Options: o}, func() (string, filecopy.Result, error) {
-			result, err := from.pull(ctx, c, submitter, paths, to, o)
-			sent += result.Sent
-			return "", result, err
-		})
-		if err != nil {
-			return sent, err
-		}
-		done += result.Bytes
-	}
-	return sent, nil
+	return bySource
 }
 
 func (s source) pull(ctx context.Context, c *client.Client, submitter string, paths map[string]bool, to string, o filecopy.Options) (filecopy.Result, error) {
