@@ -87,6 +87,10 @@ func (t *txn) schedule() {
 	t.moveLeaving()
 	t.placeQueued()
 
+	// The pass may have dropped the claim that a refused job had on its last host.
+	for t.meta.Feature >= levelRulesSettle && t.settleRefused() {
+		t.settleEnds()
+	}
 	t.endNotPlaced()
 	t.settleDependents()
 	t.placeQueued()       // a no-wait job may have had the reservation

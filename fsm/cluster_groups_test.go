@@ -163,6 +163,54 @@ func TestARefusedJobDoesNotWaitForAForeignHost(t *testing.T) {
 	wantWords(t, l.wantJob(j.Number, model.JobFailed).EndReason, "vision")
 }
 
+func TestARefusedJobFailsWhenARuleTakesItsLastHost(t *testing.T) {
+	for cause, rule := range map[string]any{"vision": vision("far"), "hard limit": atMost(0)} {
+		for level, want := range map[uint32]model.JobState{levelRulesSettle - 1: model.JobQueued, levelRulesSettle: model.JobFailed} {
+			l := beganAt(t, level)
+			l.bundleHost("box", model.ProtocolResults)
+			l.bundleHost("far", model.ProtocolResults)
+			j := l.queued(ofBob(gpus(1, 0, 0)))
+			l.queued(gpus(1, 0, 0)) // occupies far
+			b := exited(j, "i1", -1)
+			b.End, b.Refusal = model.EndStartFailed, model.RefusalAccount
+			l.ok(b)
+			l.ok(vision()) // a change that takes no host
+			l.wantJob(j.Number, model.JobQueued)
+			l.ok(rule)
+			j = l.wantJob(j.Number, want)
+			if want == model.JobFailed {
+				wantWords(t, j.EndReason, "box", cause)
+			}
+		}
+	}
+}
+
+// refusedAndPreempting returns a job that box has refused, and that claims the only device of far.
+func refusedAndPreempting(t *testing.T) (l *log, j *model.Job, device string) {
+	l = workHosts(t, "box", "far")
+	victim := pinned(l.m.View().DevicesOn("far")[0].ID)
+	victim.Preemptible = true
+	l.running(l.queued(victim))
+	j = l.queued(ofBob(gpus(1, 0, 0)))
+	l.refuse(j)
+	l.wantClaim(j, victim.Pinned)
+	return l, j, victim.Pinned
+}
+
+func TestALoweredLimitSparesARefusedJobThatIsPreempting(t *testing.T) {
+	l, j, device := refusedAndPreempting(t)
+	l.ok(atMost(0))
+	l.wantClaim(j, device)
+	l.stopVictims()
+	l.wantOn(j, device)
+}
+
+func TestARefusedJobFailsWhenItLosesItsClaimOnItsLastHost(t *testing.T) {
+	l, j, _ := refusedAndPreempting(t)
+	l.ok(&command.HostDrain{Host: "far"})
+	l.wantNoHost(j, "box", "far")
+}
+
 func TestAJobThatIsBoundToAForbiddenHostSaysSo(t *testing.T) {
 	l := workHosts(t, "a", "b")
 	j := l.run(l.queued(synced()))

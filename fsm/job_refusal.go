@@ -23,6 +23,10 @@ const levelRefusals = command.LevelResults
 // levelAwaitRoom is the feature level at which a job without files waits for a host whose disk is full.
 const levelAwaitRoom = 6
 
+// levelRulesSettle is the feature level from which a refused job fails as soon as a group or a hard
+// limit rules out its last host. Below it, the job fails at the next check of refused jobs.
+const levelRulesSettle = 11
+
 // A job pinned to a refusing host waits refusalPauseMS for each refusal so far, up to
 // maxRefusalPauseMS. Causes that no model.Ability reports, such as a missing account, last until an
 // operator fixes them.
@@ -186,6 +190,13 @@ func (t *txn) noteRefused(now *model.Job) {
 	}
 }
 
+// noteRules tells settleRefused that a group or a hard limit may have changed.
+func (t *txn) noteRules() {
+	if t.meta.Feature >= levelRulesSettle {
+		t.refusals.fewer = true
+	}
+}
+
 // noteAbilities tells settleRefused when a device leaves service, or loses or regains an ability.
 // old is nil for a new device.
 func (t *txn) noteAbilities(old, now *model.Device) {
@@ -247,6 +258,11 @@ func (t *txn) settleRefused() bool {
 	for _, number := range takeAll(&todo.jobs) {
 		j := t.jobs.get(number)
 		if refusedKey(j).Number == 0 || j.BoundTo() != "" {
+			continue
+		}
+		// A job with a claim can still start, even above a lowered limit. If a scheduler pass drops
+		// the claim, schedule checks the job again.
+		if len(j.Claim) > 0 && t.meta.Feature >= levelRulesSettle {
 			continue
 		}
 		switch why := t.whyNoHost(j, mayReturn, cache); {

@@ -168,6 +168,7 @@ func (t *txn) changeGroups(change func()) {
 	change()
 	t.indexGroups()
 	t.noteGuests()
+	t.noteRules()
 	t.sched = newScheduler(t.View) // the next pass considers everything
 	for _, j := range slices.Collect(t.claimants) {
 		switch why := t.whyClaimIsForbidden(j, was); {

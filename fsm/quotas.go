@@ -38,6 +38,7 @@ func (t *txn) quotaSet(b *command.QuotaSet) outcome {
 	default:
 		t.quotas.put(q)
 	}
+	t.noteRules()
 	t.sched = newScheduler(t.View) // the next pass considers everything
 	t.emit(command.Event{Kind: command.EventSettings})
 	return outcome{}

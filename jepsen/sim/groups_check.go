@@ -211,8 +211,9 @@ func (s *step) foreignExtensions() {
 	}
 }
 
-// harmlessChange checks that a change of the rules ends no job. It may let a job preempt, which victim checks,
-// or let a service leave a drained host.
+// harmlessChange checks that a change of the rules ends no job, except a refused job that loses its
+// last eligible host. It may let a job preempt, which victim checks, or let a service leave a
+// drained host.
 func (s *step) harmlessChange() {
 	changes := len(all[command.GroupSet](s)) + len(all[command.GroupRemove](s)) + len(all[command.QuotaSet](s))
 	if changes < len(s.commands) {
@@ -226,6 +227,9 @@ func (s *step) harmlessChange() {
 		if was.State.Active() && is.KillCause == model.KillReplaced && s.now.Agent(was.Host).Drain != nil {
 			continue
 		}
+		if was.State == model.JobQueued && len(was.RefusedBy) > 0 && is.End == model.EndStartFailed && s.restricts(was) {
+			continue // refusedEnd checks that no eligible host remains
+		}
 		killed := is.KillRequested && !was.KillRequested && is.KillCause != model.KillPreempted && !s.now.IsLent(is)
 		keptClaim := was.State == model.JobQueued && (was.HeldAfter != 0 || was.Takeover != nil)
 		if (killed || is.State.Terminal()) && !keptClaim {
@@ -235,6 +239,24 @@ func (s *step) harmlessChange() {
 			s.w.count("foreign job continues")
 		}
 	}
+}
+
+// restricts reports whether the entry takes a matching host from a job, or lowers the limit that
+// applies there. Hosts that have refused the job do not count.
+func (s *step) restricts(j *model.Job) bool {
+	allowed := func(r rules, host string) int {
+		limit, limited := r.limitOf(j)
+		switch {
+		case !r.admits(j, host):
+			return 0
+		case limited && !r.owns(j, host):
+			return min(limit, sizeOf(j))
+		}
+		return sizeOf(j)
+	}
+	return slices.ContainsFunc(s.now.Devices(), func(d *model.Device) bool {
+		return s.matches(j, d) && j.RefusalOf(d.Host) == nil && allowed(s.rules, d.Host) < allowed(s.rulesBefore, d.Host)
+	})
 }
 
 // submitted checks the response to the submit of a job, as far as it follows from the labels that never change.
