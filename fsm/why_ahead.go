@@ -120,6 +120,10 @@ func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool
 	ahead := v.aheadInTurns(j, counts)
 	r := behind(ahead.count)
 	r.Message += v.priorityNote(ahead.higher, j)
+	if v.meta.Promised == j.FirstRank() { // a promise overrides the turns
+		r.Message += "; however, this job has a reservation, so queued jobs of equal or lower priority cannot delay it"
+		return r, ahead.count > 0
+	}
 	// If a job is ahead only because users take turns, explain why it goes first.
 	if first := ahead.later; first != (lineKey{}) && scheduler.IsBackground(first.party) == j.Preemptible {
 		own, _ := v.Standing(scheduler.PartyOf(j))
