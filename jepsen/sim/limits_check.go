@@ -319,13 +319,26 @@ func (s *step) passesAsBackfill(got, other *model.Job, d *model.Device, turns *t
 		return false
 	}
 	return slices.ContainsFunc(slices.Collect(s.now.Queued()), func(set *model.Job) bool {
-		if set.Submitter != got.Submitter || sizeOf(set) == 1 || !s.canHave(s.now, set, d) || !turns.ahead(set, other) {
+		if set.Submitter != got.Submitter || sizeOf(set) == 1 || !s.canHave(s.now, set, d) || turns.ahead(other, set) {
 			return false
 		}
-		before := s.shares(s.now, got.Submitter)
-		delete(before, got.FirstRank())
-		return !s.rules.exceeded(before, set, sizeOf(set)) && s.exceedsLimit(s.now, set, sizeOf(set))
+		return slices.ContainsFunc(s.countedSizes(set), func(devices int) bool {
+			before := s.shares(s.now, got.Submitter)
+			delete(before, got.FirstRank())
+			return !s.rules.exceeded(before, set, devices) && s.exceedsLimit(s.now, set, devices)
+		})
 	})
+}
+
+// countedSizes returns the possible numbers of devices that a job's reservation counts toward its
+// owner's hard limit. Devices on hosts of the owner's groups do not count, but the checker does not
+// know how many of those hosts the job can reserve.
+func (s *step) countedSizes(j *model.Job) (sizes []int) {
+	own := filter(s.hostsLeft(j), func(host string) bool { return s.rules.owns(j, host) })
+	for devices := sizeOf(j); devices > 0 && len(sizes) <= len(own); devices -= j.PerHost() {
+		sizes = append(sizes, devices)
+	}
+	return sizes
 }
 
 // backfillsSooner reports whether some gap before a reservation of d is long enough to backfill job
