@@ -10,19 +10,21 @@ func TestAnAccountWithoutAHomeWorksOnceHomesAreLocal(t *testing.T) {
 	t.Parallel()
 	c := startPerUser(t, "mkdir /tmp/homes; mount -t tmpfs none /tmp/homes")
 	c.awaitAccounts("per-user")
-	ann, bob := c.colleague("ann"), c.colleague("bob")
-	bob.wants("rc run -n -- pwd", "/tmp/homes/rc-bob")
+	// usermod --home fails while any process on this machine has the account's ID, which depends only
+	// on the name. No other test may use these names.
+	hana, ivan := c.colleague("hana"), c.colleague("ivan")
+	ivan.wants("rc run -n -- pwd", "/tmp/homes/rc-ivan")
 	c.onHost(c.Agent, "mount -o remount,ro /tmp/homes")
-	ann.fails("rc run -n -- pwd", "useradd -D -b /var/home")
+	hana.fails("rc run -n -- pwd", "useradd -D -b /var/home")
 
 	c.onHost(c.Agent, "useradd -D -b /tmp/local")
-	ann.wants("rc run -n -d box:gpu0 -- pwd & rc run -n -d box:cpu/0 -- pwd; wait $!", "/tmp/local/rc-ann\n/tmp/local/rc-ann")
-	ann.wants("rc run -n -- sh -c 'echo ~rc-ann'", "/tmp/local/rc-ann")
-	bob.wants("rc run -n -- pwd", "/tmp/homes/rc-bob")
+	hana.wants("rc run -n -d box:gpu0 -- pwd & rc run -n -d box:cpu/0 -- pwd; wait $!", "/tmp/local/rc-hana\n/tmp/local/rc-hana")
+	hana.wants("rc run -n -- sh -c 'echo ~rc-hana'", "/tmp/local/rc-hana")
+	ivan.wants("rc run -n -- pwd", "/tmp/homes/rc-ivan")
 
 	// A home directory that is only out of reach must not be replaced by an empty one.
-	c.onHost(c.Agent, "useradd -D -b /tmp/other; mount -t tmpfs -o ro none /tmp/homes; usermod --home /tmp/homes/server/rc-bob rc-bob")
-	bob.fails("rc run -n -- pwd", "create the home directory")
+	c.onHost(c.Agent, "useradd -D -b /tmp/other; mount -t tmpfs -o ro none /tmp/homes; usermod --home /tmp/homes/server/rc-ivan rc-ivan")
+	ivan.fails("rc run -n -- pwd", "create the home directory")
 }
 
 // The test drops the capabilities that let root override file permissions. Root is then denied

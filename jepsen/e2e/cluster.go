@@ -24,6 +24,7 @@ import (
 	"rcd/internal/testing/await"
 	"rcd/internal/testing/testbuild"
 	"rcd/jepsen/addr"
+	"rcd/jepsen/internal/ownmachine"
 	"rcd/wire"
 )
 
@@ -88,6 +89,9 @@ type Options struct {
 	// MachineIDs gives each host its own machine ID, so that controllers do not assume that the
 	// host shares their machine. It requires Cluster.Separate.
 	MachineIDs bool
+	// OwnMachines makes the hosts ignore the jobs of other tests. Set it if the test waits for the
+	// devices of a lost host to return to service.
+	OwnMachines bool
 }
 
 // Cluster is a set of real processes.
@@ -110,6 +114,8 @@ type Cluster struct {
 	labels map[string]string // see Options.Labels
 	disks  map[string]int64  // see Options.Disks
 	layout *layout           // nil unless Separate
+
+	ownMachines bool // see Options.OwnMachines
 }
 
 // Node is one controller. Peers and agents dial Addr, clients URL.
@@ -152,7 +158,8 @@ func pinOf(key string) string {
 // Start starts a cluster and returns when every device is ready. All processes end with the test.
 func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, first: cmp.Or(o.Host, "box"), labels: o.Labels, disks: o.Disks}
+	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, first: cmp.Or(o.Host, "box"), labels: o.Labels, disks: o.Disks,
+		ownMachines: o.OwnMachines}
 	if !o.OneFileSystem && canSeparate() {
 		c.layout = newLayout(t)
 		c.layout.machineIDs = o.MachineIDs
@@ -220,9 +227,7 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	c.agentConfig(o.Devices, o.Slots)
 	c.Agent.argv = []string{bin.RCD, "agent", "--config", agent.config}
 	c.Agent.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + agent.home, "RC_TOKEN=" + WorkerToken, "RC_CA_PIN=" + c.Pin(), "RCD_LOG_LEVEL=debug"}
-	c.procs.add(c.Agent)
-	c.Agent.Start(t)
-	c.Hosts = append(c.Hosts, c.Agent)
+	c.startHost(c.Agent)
 	c.WaitReady(o.Devices)
 	c.waitLevel()
 	return c
@@ -358,9 +363,7 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 	}
 	p.argv = []string{c.bin.RCD, "agent", "--config", p.config}
 	c.t.Cleanup(func() { c.stopAgent(p) })
-	c.procs.add(p)
-	p.Start(c.t)
-	c.Hosts = append(c.Hosts, p)
+	c.startHost(p)
 	c.Eventually("the devices of "+name, func() error {
 		var all []wire.DeviceView
 		err := c.read(c.Nodes[0], "/v1/devices", &all)
@@ -372,6 +375,19 @@ func (c *Cluster) AddHost(name string, devices int) *Proc {
 		return nil
 	})
 	return p
+}
+
+// startHost starts the first agent of a new host.
+func (c *Cluster) startHost(agent *Proc) {
+	c.t.Helper()
+	if c.ownMachines {
+		if err := ownmachine.Prepare(agent.DataDir); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	c.procs.add(agent)
+	agent.Start(c.t)
+	c.Hosts = append(c.Hosts, agent)
 }
 
 // labelsOf returns the labels of the devices of a host.

@@ -109,7 +109,7 @@ func TestTheVolumeOfASweepTakesOneTransferJob(t *testing.T) {
 
 func TestAnAbsentHostCostsOnlyItsOwnMembers(t *testing.T) {
 	t.Parallel()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2, OwnMachines: true})
 	far := c.AddHost("far", 2)
 	c.loseHostsQuickly()
 	d, signals := c.desk(t), c.SharedDir()

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/internal/testing/await"
 	"rcd/jepsen/loopfs"
 )
 
@@ -127,6 +128,12 @@ func (p *Proc) FillDisk(t testing.TB) (empty func()) {
 	if !p.smallDisk {
 		t.Fatalf("%s uses the disk of this machine; give it a size in Options.Disks", p.ID)
 	}
+	// A new host's devices appear before its agent has stored the leader's term. Without that record
+	// to overwrite, the agent cannot attach until the disk has space again.
+	await.NoError(t, "the first record of "+p.ID, func() error {
+		_, err := os.Stat(p.Path(filepath.Join(p.HostDataDir, "cluster.cbor")))
+		return err
+	})
 	filler := p.Path("/tmp/filler")
 	loopfs.Fill(t, filler)
 	return func() {

@@ -7,14 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"rcd/wire"
 )
 
 // TestAJobIsRetriedOnAnotherHost: its host dies completely. rc prints the output of both attempts once,
@@ -22,7 +19,7 @@ import (
 // killed between the attempts.
 func TestAJobIsRetriedOnAnotherHost(t *testing.T) {
 	t.Parallel()
-	c := Start(t, bin, Options{Controllers: 3, Devices: 1})
+	c := Start(t, bin, Options{Controllers: 3, Devices: 1, OwnMachines: true})
 	hosts := map[string]*Proc{"box": c.Agent, "far": c.AddHost("far", 2)}
 	c.loseHostsQuickly()
 	for _, killLeader := range []bool{false, true} {
@@ -95,7 +92,7 @@ func TestAJobIsRetriedOnAnotherHost(t *testing.T) {
 			leader.Start(t)
 		}
 		host.Start(t)
-		c.waitReturned(host, old[2]+":gpu0")
+		c.WaitReady(2)
 	}
 }
 
@@ -159,27 +156,5 @@ func (c *Cluster) waitCopied(n *Node, job, text string) {
 			}
 		}
 		return fmt.Errorf("%q, %v", files, err)
-	})
-}
-
-// waitReturned waits until the device of a restarted host has left quarantine. The host cannot
-// distinguish processes of other tests on this machine from those of its earlier jobs. If it has found
-// some, the device must be cleared.
-func (c *Cluster) waitReturned(agent *Proc, device string) {
-	c.t.Helper()
-	c.Eventually("return of "+device, func() error {
-		var devices []wire.DeviceView
-		if err := c.read(c.Leader(), "/v1/devices", &devices); err != nil {
-			return err
-		}
-		i := slices.IndexFunc(devices, func(d wire.DeviceView) bool { return d.Device.ID == device })
-		if i < 0 || devices[i].Device.State == "ready" {
-			return nil
-		}
-		log, err := os.ReadFile(agent.logPath)
-		if err == nil && devices[i].Device.State == "unhealthy" && bytes.Contains(log, []byte("found processes of earlier jobs")) {
-			c.MustRC("clear", device)
-		}
-		return fmt.Errorf("%+v", devices[i])
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 func TestARetryWaitsForTheCheckpointOnAHostWithoutPower(t *testing.T) {
 	t.Parallel()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2, OwnMachines: true})
 	c.MustRC("settings", "max_bundle_bytes", "4096")
 	c.Timeout = 3 * time.Minute
 	c.loseHostsQuickly()

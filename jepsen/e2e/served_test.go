@@ -109,7 +109,7 @@ func TestAFetchShowsItsProgressAndSurvivesItsLeaderAndBothAgents(t *testing.T) {
 
 func TestJobsWaitForTheFilesOfAHostThatIsOff(t *testing.T) {
 	t.Parallel()
-	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2, OwnMachines: true})
 	c.MustRC("settings", "max_bundle_bytes", "4096")
 	c.loseHostsQuickly()
 	const script = `echo has $(ls) .; head -c 100000 /dev/urandom > model; echo written; [ $RC_ATTEMPT != 1 ] || exec sleep 1000`

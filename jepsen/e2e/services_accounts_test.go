@@ -3,7 +3,6 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"rcd/jepsen/image"
@@ -23,7 +22,7 @@ func TestAServiceRunsInAContainer(t *testing.T) {
 	}
 	s.MustRC(append(args, "--", systemPython, filepath.Join(s.dir, "server.py"), "{port}", s.dir)...)
 	first := s.who(s.Nodes[0])
-	s.Agent.End(syscall.SIGKILL)
+	s.killAgent()
 	s.Agent.Start(t)
 	if p := s.who(s.Nodes[0]); p != first {
 		t.Errorf("with the next agent, %+v responds, want %+v", p, first)

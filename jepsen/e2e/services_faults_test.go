@@ -100,7 +100,7 @@ func TestAServiceSurvivesItsAgentAndTheLeader(t *testing.T) {
 	}
 
 	// The program dies while no agent runs.
-	s.Agent.End(syscall.SIGKILL)
+	s.killAgent()
 	s.kill(first)
 	s.Agent.Start(t)
 	if p := s.who(s.Leader()); p.job == first.job {

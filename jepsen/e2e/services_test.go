@@ -99,6 +99,20 @@ func (s *modelServer) call(n *Node, path string) (p program, err error) {
 	return p, err
 }
 
+// killAgent kills the only agent, and waits until the leader detects the disconnect. Until then, the
+// leader may forward a request on the dead connection, which fails with request_cut.
+func (s *modelServer) killAgent() {
+	s.t.Helper()
+	s.Agent.End(syscall.SIGKILL)
+	s.Eventually("the end of the agent's session", func() error {
+		var status wire.RaftStatus
+		if err := s.read(s.Leader(), "/v1/raft/status", &status); err != nil || status.Attached == 0 {
+			return err
+		}
+		return errors.New("the agent is still attached")
+	})
+}
+
 // who returns the program that responds to one request, which must succeed.
 func (s *modelServer) who(n *Node) program {
 	s.t.Helper()

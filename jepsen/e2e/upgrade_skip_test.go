@@ -43,6 +43,7 @@ func skipReleases(t *testing.T, old Binaries) {
 	running, ending := start("box:gpu0", "upgraded"), start("box:gpu1", "stopped")
 	queued := c.submit("run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", "echo begin; echo end")
 
+	oldLevel := c.featureLevel()
 	processes := []*Proc{c.Agent}
 	for _, n := range c.Nodes {
 		processes = append(processes, n.Proc)
@@ -57,6 +58,13 @@ func skipReleases(t *testing.T, old Binaries) {
 		p.Start(t)
 	}
 	c.WaitVoters()
+	// Until the new controllers have registered, the old member records satisfy waitLevel.
+	c.Eventually("a higher feature level", func() error {
+		if level := c.featureLevel(); level <= oldLevel {
+			return fmt.Errorf("the level is %d", level)
+		}
+		return nil
+	})
 	c.waitLevel()
 	c.WaitHosts()
 

@@ -31,7 +31,7 @@ func startWithTeams(t *testing.T, controllers int) (*Cluster, func(text string, 
 		w.WriteHeader(http.StatusAccepted)
 	}))
 	t.Cleanup(receiver.Close)
-	c := Start(t, bin, Options{Controllers: controllers, Devices: 4, Env: []string{"RC_WEBHOOK_URL=" + receiver.URL, "RCD_WEBHOOK_FORMAT=teams"}})
+	c := Start(t, bin, Options{Controllers: controllers, Devices: 4, OwnMachines: true, Env: []string{"RC_WEBHOOK_URL=" + receiver.URL, "RCD_WEBHOOK_FORMAT=teams"}})
 	c.MustRC("settings", "unknown_silence_ms", "9s")
 	c.MustRC("settings", "write_off_after_ms", alertDelay.String())
 	return c, func(text string, want int) {

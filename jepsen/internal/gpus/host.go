@@ -18,12 +18,11 @@ import (
 	"testing"
 	"time"
 
-	"rcd/agent/proc"
-	"rcd/agent/state"
 	"rcd/internal/net/pki"
 	"rcd/internal/testing/await"
 	"rcd/internal/testing/exe"
 	"rcd/jepsen/addr"
+	"rcd/jepsen/internal/ownmachine"
 	"rcd/wire"
 )
 
@@ -92,7 +91,7 @@ func Start(t testing.TB, d *Driver, o Options) *Host {
 	h.AgentEnv = append([]string{"PATH=" + h.Path, "HOME=" + dir, "RC_TOKEN=" + agentToken, "RC_CA_PIN=" + authority.Pin().String(),
 		"LD_LIBRARY_PATH=" + filepath.Join(dir, "lib"), DirVariable + "=" + d.Dir}, o.Env...)
 	h.SetConfig(o.Config)
-	h.recordNoEarlierJobs()
+	must(t, ownmachine.Prepare(filepath.Join(h.Dir, "agent")))
 
 	controller := h.start("controller.log", nil, []string{"HOME=" + dir, "RCD_CLUSTER_KEY=" + key, "RCD_CONFIG=" + os.DevNull, "RCD_RAFT_MULTIPLIER=1",
 		"RC_TOKENS=" + adminToken + ":admin," + agentToken + ":worker"},
@@ -115,17 +114,6 @@ func Start(t testing.TB, d *Driver, o Options) *Host {
 		h.StartAgent()
 	}
 	return h
-}
-
-// recordNoEarlierJobs stores the result of the agent's first search for processes, as on a machine of its own.
-// Otherwise it would take the jobs of other tests for its earlier ones, and keep its GPUs out of service.
-func (h *Host) recordNoEarlierJobs() {
-	dir := filepath.Join(h.Dir, "agent")
-	boot, err := proc.BootID()
-	must(h.t, errors.Join(err, os.Mkdir(dir, 0o700)))
-	store, _, _, err := state.Open(dir, boot)
-	must(h.t, err)
-	must(h.t, store.UpdateMarks(boot, nil, nil))
 }
 
 // InstallLibrary installs a library that lacks some functions, or replaces it as a package manager does.
