@@ -40,8 +40,8 @@ func startCompose(t *testing.T) *composed {
 	t.Setenv("COMPOSE_PROJECT_NAME", c.name)
 	t.Setenv("RC_IMAGE", c.name)
 	t.Setenv("RC_AGENT_BASE", c.name+"-base")
-	programs(t, c.name+"-base", "sh", "sleep", "cat", "id", "useradd", "usermod")
 	archive := unpacked(t)
+	baseImage(t, c.name+"-base", filepath.Join(archive, "bin/rcd"), "sh", "sleep", "cat", "id", "useradd", "usermod")
 	c.dir = filepath.Join(archive, "deploy")
 	readme, err := os.ReadFile(filepath.Join(c.dir, "README.md"))
 	if err != nil {
@@ -53,20 +53,25 @@ func startCompose(t *testing.T) *composed {
 	return c
 }
 
-// programs makes an image with programs of this machine, their libraries, and an empty user database.
-func programs(t *testing.T, image string, names ...string) {
+// baseImage makes an image with programs of this machine, their libraries, and an empty user
+// database. It also contains the libraries that rcd links to, which depend on the C compiler.
+func baseImage(t *testing.T, image, rcd string, names ...string) {
 	t.Helper()
 	library := regexp.MustCompile(`/\S+`)
 	files := map[string]bool{}
+	addLibraries := func(program string) {
+		for _, file := range library.FindAllString(run(t, "", "ldd", program), -1) {
+			files[file] = true
+		}
+	}
+	addLibraries(rcd)
 	for _, name := range names {
 		path, err := exec.LookPath(name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		files[path] = true
-		for _, file := range library.FindAllString(run(t, "", "ldd", path), -1) {
-			files[file] = true
-		}
+		addLibraries(path)
 	}
 	args := "tar -C / -chf -"
 	for file := range files {

@@ -199,6 +199,7 @@ func TestRunbooks(t *testing.T) {
 		c1.voters(3)
 		g.follow("Shut down a controller", c1)
 		g.follow("Change a controller's configuration", c1)
+		g.mentions = []string{"rc raft remove"} // the next section runs it
 		g.follow("Move controllers to new machines", c1)
 		c4 := s.install(c1, "c4")
 		c1.voters(4)
@@ -268,9 +269,10 @@ func TestRunbooks(t *testing.T) {
 		finished := writer("true")
 		c2.must("rc wait " + finished)
 		g := s.open("operate/repair-host", "j-12", finished, "box", "far")
-		g.mentions = []string{"rc cp", "rc kill", "rc status", "rc why"}
-		// The du step runs on a host that stores no job's files.
-		g.follow("The disk is full", c1, c1, c1, far, c1)
+		g.mentions = []string{"rc kill", "rc status", "rc why"}
+		// The results are listed, fetched and deleted where their job was submitted. The du step
+		// runs on a host that stores no job's files.
+		g.follow("The disk is full", c1, c1, c2, c2, c2, far)
 		c1.awaitOutput("rc status", "")
 	})
 	part("move", func() { s.moveHost(c1) })

@@ -156,8 +156,9 @@ func TestMigrationCarriesOverEverything(t *testing.T) {
 				devices := read[[]wire.DeviceView](s, "/v1/devices")
 				return devices[0].Device.State == "ready" && devices[1].Device.State == "unhealthy"
 			})
-			s.token = clientToken // the logs are private
+			submittedWith := map[string]string{"ann": clientToken, "bob": adminToken} // the logs are private
 			for path, old := range output {
+				s.token = submittedWith[read[wire.JobView](s, strings.TrimSuffix(path, "/logs")).Job.Submitter]
 				if now := s.get(path); now != old {
 					t.Errorf("%s has %d bytes and had %d: %.80q", path, len(now), len(old), now)
 				}

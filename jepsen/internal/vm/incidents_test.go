@@ -60,7 +60,9 @@ func TestTheMachineOfInitSurvivesItsIncidents(t *testing.T) {
 	ann.want("sudo systemctl restart rcd-serve")
 	refusal := ann.awaitFailure(submit, named)
 	ann.awaitFailure("rc status", named)
-	ann.want("set +e; " + ann.printed(refusal, `rc kill .* --delete`))
+	ann.want(ann.printed(refusal, `rc kill j-\d+`))
+	ann.wait(job)
+	ann.want(ann.printed(refusal, `rc files j-\d+ --delete`))
 	wantHealthy()
 
 	t.Log("a damaged raft.db")

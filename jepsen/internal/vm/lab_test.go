@@ -43,7 +43,7 @@ func bootLab(t *testing.T) lab {
 	l := lab{root, root.as("ann"), root.as("bob"), root.as("eve")}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(root.try("journalctl -n 60 -o short-monotonic -u 'rcd-*' -u autofs; timeout 20 rc status; timeout 20 rc ps").Output)
+			t.Log(root.try("journalctl -n 60 -o short-monotonic -u 'rcd-*' -u autofs; timeout 20 rc status || true; timeout 20 rc ps").Output)
 		}
 	})
 	// Without these properties, the tests would prove nothing.
@@ -156,10 +156,11 @@ func (l lab) runAContainer() {
 		cat note /nfs/lab/ann/yolo/container; rm /nfs/lab/ann/yolo/container`, "synced back", "20001 in /home/ann/project read cat")
 }
 
-// lastStep returns the number of the last checkpoint that a training job has reported.
+// lastStep returns the number of the last checkpoint that a training job has reported. Only ann can
+// read the log, and her home may be unavailable, so it uses onLaptop.
 func (l lab) lastStep(job string) int {
 	l.root.t.Helper()
-	return l.ann.number("rc logs " + job + " 2>&1 | grep -c ^saved")
+	return l.root.number(onLaptop + "rc logs " + job + " 2>&1 | grep -c ^saved")
 }
 
 // wantState waits for the end of jobs, and checks their state.
@@ -178,9 +179,9 @@ func (l lab) surviveAnOutage() {
 	training := l.ann.stdout("cd project; rc run --detach python3 train.py 10000")
 	reader := eve.submit("", "echo running; while :; do stat -f /nfs/lab >/dev/null; sleep 1; done")
 	writer := eve.submit("", "exec 3>/nfs/lab/eve/log; echo running; while :; do echo line >&3; sleep 1; done")
-	root.awaitOutput(training, "saved 2")
-	root.awaitOutput(reader, "running")
-	root.awaitOutput(writer, "running")
+	l.ann.awaitOutput(training, "saved 2")
+	eve.awaitOutput(reader, "running")
+	eve.awaitOutput(writer, "running")
 	l.expireDataset()
 	const agent = "systemctl show -p InvocationID rcd-agent"
 	agentBefore := root.run(agent)
@@ -214,7 +215,7 @@ func (l lab) surviveAnOutage() {
 
 	t.Log("the server returns")
 	root.run("systemctl start nfs-server")
-	root.awaitOutput(training, fmt.Sprint("saved ", blockedAt+2))
+	l.ann.awaitOutput(training, fmt.Sprint("saved ", blockedAt+2))
 	root.run("touch /tmp/finish")
 	l.wantState("succeeded", training, needsShare, needsAutomount, needsHome)
 	l.wantState("killed", writer)
