@@ -43,7 +43,8 @@ func limitsOf(t tier) limits {
 	case quick:
 		return limits{test: time.Minute, run: 15 * time.Minute, niceRun: 15 * time.Minute}
 	case full:
-		return limits{test: 4 * time.Minute, run: 40 * time.Minute, niceRun: 15 * time.Minute}
+		// On two slow CPUs, shared with the other runs, jepsen/e2e can take 40 minutes.
+		return limits{test: 4 * time.Minute, run: time.Hour, niceRun: 15 * time.Minute}
 	}
 	// Without KVM, the tests of jepsen/internal/vm take more than an hour and a half.
 	return limits{test: 15 * time.Minute, run: 3 * time.Hour, niceRun: time.Hour}
