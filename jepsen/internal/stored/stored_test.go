@@ -275,10 +275,11 @@ func (o *opened) testAgent() {
 	}
 	o.lockHost()
 	o.upgradeControllers()
+	// Take over first: with the short timeouts below, the silent host soon counts as unreachable.
+	repeated := o.takeOverKept()
 	// A host with leases is admitted from another boot only after both times.
 	o.admin("settings", "unknown_silence_ms", "5s")
 	o.admin("settings", "holdoff_ms", "10s")
-	repeated := o.takeOverKept()
 	o.startAgent(agentDir, o.old.Devices)
 
 	jobs := o.old.Jobs
