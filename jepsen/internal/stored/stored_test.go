@@ -275,9 +275,9 @@ func (o *opened) testAgent() {
 	}
 	o.lockHost()
 	o.upgradeControllers()
-	// Take over first: with the short timeouts below, the silent host soon counts as unreachable.
+	// Take over the kept devices before shortening the timeouts, which make the host unreachable.
 	repeated := o.takeOverKept()
-	// A host with leases is admitted from another boot only after both times.
+	// A host with leases is admitted from another boot only after both timeouts expire.
 	o.admin("settings", "unknown_silence_ms", "5s")
 	o.admin("settings", "holdoff_ms", "10s")
 	o.startAgent(agentDir, o.old.Devices)
@@ -286,6 +286,7 @@ func (o *opened) testAgent() {
 	if job := o.expectEnd(jobs.Unacknowledged, "failed", "begin\nend\n"); job.ExitCode == nil || *job.ExitCode != 5 {
 		o.t.Errorf("the unacknowledged result is %q, want exit code 5", job.Message)
 	}
+	o.admin("settings", "unknown_silence_ms", "1h") // so that a late heartbeat does not fail rc cp
 	o.expectEnd(jobs.Interrupted, "lost", "step 1\n")
 	o.waitJob(jobs.Hold, "lost")
 	o.expectEnd(jobs.Queued, "succeeded", "fold 7\n")
