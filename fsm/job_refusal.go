@@ -24,7 +24,8 @@ const levelRefusals = command.LevelResults
 const levelAwaitRoom = 6
 
 // levelRulesSettle is the feature level from which a refused job fails as soon as a group or a hard
-// limit rules out its last host. Below it, the job fails at the next check of refused jobs.
+// limit rules out its last host, unless it has a claim there. Below it, the job fails only when
+// something else triggers a check, such as a device that leaves service.
 const levelRulesSettle = 11
 
 // A job pinned to a refusing host waits refusalPauseMS for each refusal so far, up to

@@ -19,9 +19,9 @@ const largeModelBytes = 2_000_000
 // writeLargeModel is a shell command that fills the file model with the job's ID.
 const writeLargeModel = "yes $RC_JOB_ID | head -c 2000000 >model"
 
-// fetchAround runs rc fetch, and calls between after the listing and before the download. Like
+// fetchAround runs rc fetch, and calls hook after the listing and before the download. Like
 // desk.rc, it requires an exit code and a text in stderr.
-func (d *desk) fetchAround(code int, message, id string, between func()) {
+func (d *desk) fetchAround(code int, message, id string, hook func()) {
 	d.t.Helper()
 	name := filepath.Join(id, "."+id+".rc-part", "lock")
 	d.write(name, "")
@@ -39,7 +39,7 @@ func (d *desk) fetchAround(code int, message, id string, between func()) {
 	if line, _ := said.ReadString('\n'); !strings.Contains(line, "waiting for another fetch") {
 		d.t.Fatalf("rc has printed %q, want a message that it is waiting", line)
 	}
-	between()
+	hook()
 	if err := lock.Close(); err != nil {
 		d.t.Fatal(err)
 	}

@@ -157,7 +157,7 @@ func (l lab) runAContainer() {
 }
 
 // lastStep returns the number of the last checkpoint that a training job has reported. Only ann can
-// read the log, and her home may be unavailable, so it uses onLaptop.
+// read the log, and her home may be unavailable, so lastStep uses onLaptop.
 func (l lab) lastStep(job string) int {
 	l.root.t.Helper()
 	return l.root.number(onLaptop + "rc logs " + job + " 2>&1 | grep -c ^saved")
