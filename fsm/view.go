@@ -146,7 +146,7 @@ type metaRow struct {
 // featureLevel is the highest feature level that this build supports. A new cluster starts at
 // firstLevel in every build, so that all builds compute the same digests from its log.
 const (
-	featureLevel  = 11
+	featureLevel  = 12
 	firstLevel    = 1
 	levelFill     = 2 // scheduler.Scheduler.FillUnknown
 	levelRetry    = 2 // which jobs are retried after the failure of a host

@@ -10,19 +10,19 @@ import (
 )
 
 // next is the release that this source will become.
-const next = "0.11.0"
+const next = "0.12.0"
 
 // Previous is the oldest release whose programs work with this build.
-const Previous = "0.10.0"
+const Previous = "0.11.0"
 
 // PreviousLevel is the highest feature level of Previous.
-const PreviousLevel = 10
+const PreviousLevel = 11
 
 // UpgradeStep tells an operator what to do about a controller that is older than Previous.
 const UpgradeStep = "upgrade all controllers to " + Previous + " first, or stop all controllers and agents, " +
 	"install the new version everywhere and start them again"
 
-// Supported reports whether a version that another program reports, such as 0.10.0-dev+794d2ba1, is
+// Supported reports whether a version that another program reports, such as 0.11.0-dev+794d2ba1, is
 // that of the previous release or of this one. It does not compare numbers, because versions up to
 // 0.5.0 report arbitrary ones, such as 1.0.0. Later releases must be recognized in another way.
 func Supported(reported string) bool {
@@ -38,7 +38,7 @@ func Supported(reported string) bool {
 const First = "0.1.0"
 
 // firstWithLevel contains the first version with each feature level.
-var firstWithLevel = map[uint32]string{1: "0.1.1", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0", 7: "0.7.0", 8: "0.8.0", 9: "0.9.0", 10: "0.10.0"}
+var firstWithLevel = map[uint32]string{1: "0.1.1", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0", 5: "0.5.0", 6: "0.6.0", 7: "0.7.0", 8: "0.8.0", 9: "0.9.0", 10: "0.10.0", 11: "0.11.0"}
 
 // OfLevel names a feature level that this build supports and its first version, for messages:
 // "feature level 4 (version 0.4.0)".
@@ -48,7 +48,7 @@ func OfLevel(level uint32) string {
 
 // Build identifies a program.
 type Build struct {
-	Number   string // such as 0.10.0, or 0.11.0-dev
+	Number   string // such as 0.11.0, or 0.12.0-dev
 	Commit   string // complete; "" if Go has not recorded it, as outside of a clone
 	Modified bool   // the clone had changes that were not committed
 }
@@ -76,7 +76,7 @@ func newBuild(released string, settings []debug.BuildSetting) Build {
 	return b
 }
 
-// String returns the number with the commit, such as 0.11.0-dev+794d2ba1 or 0.11.0-dev+794d2ba1.modified.
+// String returns the number with the commit, such as 0.12.0-dev+794d2ba1 or 0.12.0-dev+794d2ba1.modified.
 func (b Build) String() string {
 	if b.Commit == "" {
 		return b.Number

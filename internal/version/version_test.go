@@ -13,9 +13,9 @@ func TestABuildHasANumberAndItsCommitIfThatIsKnown(t *testing.T) {
 	commit := debug.BuildSetting{Key: "vcs.revision", Value: "794d2ba1234567890123456789012345678901234"}
 	modified := func(value string) debug.BuildSetting { return debug.BuildSetting{Key: "vcs.modified", Value: value} }
 	for want, got := range map[string]Build{
-		"0.11.0-dev":                   newBuild("", nil),
-		"0.11.0-dev+794d2ba1":          newBuild("", []debug.BuildSetting{commit, modified("false")}),
-		"0.11.0-dev+794d2ba1.modified": newBuild("", []debug.BuildSetting{commit, modified("true")}),
+		"0.12.0-dev":                   newBuild("", nil),
+		"0.12.0-dev+794d2ba1":          newBuild("", []debug.BuildSetting{commit, modified("false")}),
+		"0.12.0-dev+794d2ba1.modified": newBuild("", []debug.BuildSetting{commit, modified("true")}),
 		"0.6.1+794d2ba1":               newBuild("0.6.1", []debug.BuildSetting{commit}),
 	} {
 		if got.String() != want {
@@ -63,8 +63,8 @@ func TestTheTableOfVersionsHasEachReleaseWithItsLevel(t *testing.T) {
 
 func TestOnlyThisReleaseAndThePreviousOneAreSupported(t *testing.T) {
 	for reported, want := range map[string]bool{
-		"0.10.0": true, "0.10.2": true, "0.10.0-dev": true, "0.10.0-dev+fb058777.modified": true, Own("").String(): true,
-		"0.9.0": false, "0.9.0-dev+416bb32e": false, "0.1.1": false, "0.100.0": false, "dev": false, "1.0.0": false, "": false,
+		"0.11.0": true, "0.11.2": true, "0.11.0-dev": true, "0.11.0-dev+0207a511.modified": true, Own("").String(): true,
+		"0.10.0": false, "0.10.0-dev+fb058777": false, "0.1.1": false, "0.110.0": false, "dev": false, "1.0.0": false, "": false,
 	} {
 		if got := Supported(reported); got != want {
 			t.Errorf("Supported(%q) = %t, want %t", reported, got, want)

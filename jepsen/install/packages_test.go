@@ -16,7 +16,7 @@ import (
 const nextVersion = version + ".1"
 
 // earlierVersion is the version to which that page rolls back.
-const earlierVersion = "0.10.0"
+const earlierVersion = "0.11.0"
 
 func packageFile(name, version, arch string) string {
 	return fmt.Sprintf("%s_%s_%s.deb", name, version, arch)

@@ -24,7 +24,7 @@ const Variable = "RC_TEST_BUILDS"
 // with the version ReleaseVersion.
 const (
 	Release        = "release"
-	ReleaseVersion = "0.11.0" // as in the documentation
+	ReleaseVersion = "0.12.0" // as in the documentation
 )
 
 // Program writes the main package pkg to the file out, compiled without cgo and with more flags of
