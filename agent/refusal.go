@@ -50,7 +50,7 @@ func (a *agent) logRefusal(addr string, err error) {
 // dialFallback connects to a controller on this machine. Most hosts have none, so only the refusal by a
 // controller of this cluster is logged.
 func (a *agent) dialFallback(ctx context.Context, dialer *mux.Dialer, to session.Route, bulk bool) (net.Conn, error) {
-	conn, err := a.versions.dial(ctx, dialer, to, bulk)
+	conn, err := dialSupported(ctx, dialer, to, bulk)
 	refused := errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch) || errors.Is(err, session.ErrOldController)
 	if refused && !errors.Is(err, pki.ErrNotMember) {
 		a.logRefusal(to.String(), err)

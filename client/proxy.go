@@ -84,7 +84,7 @@ func (f *forwarding) RoundTrip(r *http.Request) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := f.client.checkVersion(r.Context(), n, f.call.path); isTooOld(err) {
+		if err := n.checkVersion(f.call.path); err != nil {
 			return nil, err
 		}
 		resp, err := f.client.sendWithRefresh(r.Context(), repeatable, isUnauthorized, func() (*http.Response, error) {

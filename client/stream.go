@@ -430,7 +430,7 @@ func (c *Client) openStream(ctx context.Context, n *node, path string, connected
 	switch {
 	case err == nil:
 		n.learnName(resp.Header)
-		if err := c.checkVersion(ctx, n, path); err != nil {
+		if err := n.checkVersion(path); err != nil {
 			_ = conn.Close()
 			return openedStream{}, err
 		}
@@ -443,7 +443,7 @@ func (c *Client) openStream(ctx context.Context, n *node, path string, connected
 		return c.openBody(limit.ctx, n, path) // a proxy has removed or rejected the upgrade
 	}
 	err = limit.explain(refusal(n, resp))
-	return openedStream{}, cmp.Or(c.checkVersion(ctx, n, path), err)
+	return openedStream{}, cmp.Or(n.checkVersion(path), err)
 }
 
 // opened returns a stream whose response has these headers.

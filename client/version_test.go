@@ -16,6 +16,9 @@ import (
 	"rcd/wire"
 )
 
+// tooOld is a version that controllers did not report in their responses.
+const tooOld = "0.10.0"
+
 // release is a mock controller of one version, which may be behind a proxy.
 type release struct {
 	*httptest.Server
@@ -42,7 +45,7 @@ func (c *release) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := r.Header.Get(wire.HeaderRequestID)
 	w.Header().Set(wire.HeaderInstance, "1")
 	w.Header().Set(wire.HeaderNode, "c1")
-	if c.version == "0.11.0" {
+	if c.version != tooOld {
 		w.Header().Set(wire.HeaderVersion, c.version)
 		id = strings.TrimSuffix(id, wire.VersionGuard)
 	}
@@ -54,15 +57,7 @@ func (c *release) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(body)
 	}
 	switch path := r.URL.Path; {
-	case path == pathOfPrevious && c.version == "0.9.0":
-		http.NotFound(w, r)
-	case path == pathOfPrevious:
-		w.WriteHeader(http.StatusMethodNotAllowed)
-	case path == "/v1/members" && r.Header.Get("Authorization") != "":
-		send(http.StatusForbidden, wire.Error{Code: wire.CodeForbidden})
-	case path == "/v1/members":
-		send(http.StatusOK, wire.Members{Members: []wire.Member{{ID: "c0", Build: "other"}, {ID: "c1", Build: c.version}}})
-	case len(id) > 256, strings.Contains(path, "invalid"):
+	case len(id) > 256:
 		send(http.StatusBadRequest, wire.Error{Code: wire.CodeBadRequest})
 	case strings.Contains(path, "missing"):
 		send(http.StatusNotFound, wire.Error{Code: wire.CodeNotFound})
@@ -84,9 +79,9 @@ func (c *release) seen() (requests, applied []string) {
 	return slices.Clone(c.requests), slices.Clone(c.applied)
 }
 
-func clientOfReleases(t *testing.T, token string, all ...*release) *Client {
+func clientOfReleases(t *testing.T, all ...*release) *Client {
 	t.Helper()
-	o := Options{Token: token, Submitter: "ann"}
+	o := Options{Submitter: "ann"}
 	for _, one := range all {
 		o.Controllers = append(o.Controllers, one.URL)
 	}
@@ -111,94 +106,65 @@ func TestAControllerThatIsTooOldIsRefusedAndChangesNothing(t *testing.T) {
 		"a stream":          func(c *Client) error { return c.Logs(t.Context(), "j-1", io.Discard, true) },
 		"a rejected stream": func(c *Client) error { return c.Logs(t.Context(), "missing", io.Discard, true) },
 	} {
-		// A token of a job may not read the version.
-		for token, want := range map[string]string{"": `0.10.0 (it reports version "0.9.0")`, "of-a-job": "c1 is older than 0.10.0\n"} {
-			old := newRelease(t, "0.9.0")
-			err := request(clientOfReleases(t, token, old))
-			outage, ok := errors.AsType[*OutageError](err)
-			if !ok || outage.Code() != codeTooOld || !strings.Contains(err.Error(), want) || !strings.Contains(outage.Hint(), version.UpgradeStep) {
-				t.Fatalf("%s: got %v, want %s with %q and the step", name, err, codeTooOld, want)
-			}
-			if requests, applied := old.seen(); len(applied) > 0 || len(requests) != 3 {
-				t.Errorf("%s: requested %q and applied %q, want three requests and no change", name, requests, applied)
-			}
+		old := newRelease(t, tooOld)
+		err := request(clientOfReleases(t, old))
+		outage, ok := errors.AsType[*OutageError](err)
+		want := "c1 is older than " + version.Previous
+		if !ok || outage.Code() != codeTooOld || !strings.Contains(err.Error(), want) || !strings.Contains(outage.Hint(), version.UpgradeStep) {
+			t.Fatalf("%s: got %v, want %s with %q and the step", name, err, codeTooOld, want)
+		}
+		if requests, applied := old.seen(); len(applied) > 0 || len(requests) != 1 {
+			t.Errorf("%s: requested %q and applied %q, want one request and no change", name, requests, applied)
 		}
 	}
 }
 
 func TestSupportedControllersApplyEachChangeOnce(t *testing.T) {
-	const jobs, job = "/v1/jobs", "/v1/jobs/j-1"
 	hideHeaders := func(w http.ResponseWriter, _ *http.Request) bool {
 		clear(w.Header())
 		return false
 	}
-	blockPath := func(w http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Path == pathOfPrevious {
-			clear(w.Header())
-			http.NotFound(w, r)
-		}
-		return r.URL.Path == pathOfPrevious
-	}
-	checkedOnce := []string{jobs, pathOfPrevious, jobs, job, jobs}
-	for name, tc := range map[string]struct {
-		version string
-		proxy   func(http.ResponseWriter, *http.Request) bool
-		want    []string
-	}{
-		"the current release":          {"0.11.0", nil, []string{jobs, job, jobs}},
-		"the previous release":         {"0.10.0", nil, checkedOnce},
-		"a proxy that hides headers":   {"0.10.0", hideHeaders, checkedOnce},
-		"a proxy that blocks the path": {"0.10.0", blockPath, checkedOnce},
-	} {
-		controller := newRelease(t, tc.version)
-		controller.proxy = tc.proxy
-		c := clientOfReleases(t, "", controller)
+	for name, proxy := range map[string]func(http.ResponseWriter, *http.Request) bool{"directly": nil, "a proxy that hides headers": hideHeaders} {
+		controller := newRelease(t, version.Previous)
+		controller.proxy = proxy
+		c := clientOfReleases(t, controller)
 		first := submitWithID(t, c, "first")
-		_, read := c.With(Options{}).Job(t.Context(), "j-1")
+		_, read := c.Job(t.Context(), "j-1")
 		if err := errors.Join(first, read, submitWithID(t, c, "second")); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if requests, applied := controller.seen(); !slices.Equal(requests, tc.want) || !slices.Equal(applied, []string{"first", "second"}) {
-			t.Errorf("%s: requested %q and applied %q, want %q and both IDs", name, requests, applied, tc.want)
+		if requests, applied := controller.seen(); len(requests) != 3 || !slices.Equal(applied, []string{"first", "second"}) {
+			t.Errorf("%s: requested %q and applied %q, want three requests and both IDs", name, requests, applied)
 		}
-	}
-}
-
-func TestACurrentControllerGetsAnInvalidChangeOnce(t *testing.T) {
-	controller := newRelease(t, "0.11.0")
-	err := clientOfReleases(t, "", controller).Kill(t.Context(), "invalid", "")
-	if requests, _ := controller.seen(); err == nil || len(requests) != 1 {
-		t.Errorf("requested %q with the error %v, want one request and its rejection", requests, err)
 	}
 }
 
 func TestAChangeThatAnOldControllerHasAppliedIsNoFailure(t *testing.T) {
-	old := newRelease(t, "0.9.0")
-	c := clientOfReleases(t, "", old)
-	if _, err := c.Heartbeat(t.Context(), "j-1", ""); err != nil { // it has no request ID for a guard
-		t.Error(err)
+	old := newRelease(t, tooOld)
+	old.proxy = func(w http.ResponseWriter, _ *http.Request) bool { // as if it had removed the request ID
+		_, _ = io.WriteString(w, "{}")
+		return true
 	}
-	_, err := c.Heartbeat(t.Context(), "j-1", "")
-	if _, applied := old.seen(); err == nil || len(applied) != 1 {
-		t.Errorf("%d changes with the error %v, want a refusal of the second", len(applied), err)
+	if err := submitWithID(t, clientOfReleases(t, old), "first"); err != nil {
+		t.Error(err)
 	}
 }
 
 func TestARefusalKeepsTheOutcomeOfAnEarlierAttemptUnknown(t *testing.T) {
-	lossy, old := newRelease(t, "0.11.0"), newRelease(t, "0.9.0")
+	lossy, old := newRelease(t, version.Previous), newRelease(t, tooOld)
 	lossy.proxy = func(w http.ResponseWriter, _ *http.Request) bool {
 		w.WriteHeader(http.StatusGatewayTimeout)
 		return true
 	}
-	c := clientOfReleases(t, "", lossy, old).With(Options{LongRetryTimeout: 2 * backoffMin})
+	c := clientOfReleases(t, lossy, old).With(Options{LongRetryTimeout: 2 * backoffMin})
 	if outage, ok := errors.AsType[*OutageError](submitWithID(t, c, "first")); !ok || outage.Code() != wire.CodeOutcomeUnknown {
 		t.Errorf("got %v, want %s", outage, wire.CodeOutcomeUnknown)
 	}
 }
 
 func TestAnOperatorCanUpgradeAnOldCluster(t *testing.T) {
-	old := newRelease(t, "0.9.0")
-	c := clientOfReleases(t, "", old)
+	old := newRelease(t, tooOld)
+	c := clientOfReleases(t, old)
 	_, members := c.Members(t.Context())
 	_, peers := c.RaftPeers(t.Context(), "")
 	_, backup := c.Backup(t.Context())
@@ -208,11 +174,11 @@ func TestAnOperatorCanUpgradeAnOldCluster(t *testing.T) {
 	if err := submitWithID(t, c, "first"); err == nil {
 		t.Error("the old controller was not refused")
 	}
-	if err := submitWithID(t, clientOfReleases(t, "", old, newRelease(t, "0.10.0")), "first"); err != nil {
+	if err := submitWithID(t, clientOfReleases(t, old, newRelease(t, version.Previous)), "first"); err != nil {
 		t.Errorf("with one upgraded controller: %v", err)
 	}
 	old.mu.Lock()
-	old.version = "0.10.0"
+	old.version = version.Previous
 	old.mu.Unlock()
 	if err := submitWithID(t, c, "first"); err != nil {
 		t.Errorf("after the upgrade: %v", err)
@@ -220,8 +186,8 @@ func TestAnOperatorCanUpgradeAnOldCluster(t *testing.T) {
 }
 
 func TestAProxyRefusesAControllerThatIsTooOld(t *testing.T) {
-	old, w := newRelease(t, "0.9.0"), httptest.NewRecorder()
-	clientOfReleases(t, "", old).Proxy().ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/jobs/j-1/kill", nil))
+	old, w := newRelease(t, tooOld), httptest.NewRecorder()
+	clientOfReleases(t, old).Proxy().ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/jobs/j-1/kill", nil))
 	if _, applied := old.seen(); len(applied) > 0 || !strings.Contains(w.Body.String(), codeTooOld) {
 		t.Errorf("applied %q and responded %s, want no change and %s", applied, w.Body, codeTooOld)
 	}

@@ -93,7 +93,7 @@ func (n *Node) Members() []Member {
 			last.Rack = n.Rack()
 		}
 		out = append(out, Member{ID: string(s.ID), Addr: addr, Voter: s.Suffrage == raft.Voter, Build: last.Build, Rack: last.Rack,
-			TieBreaker: n.isTieBreaker(string(s.ID)), TooOld: known && n.identity.tooOld(last)})
+			TieBreaker: n.isTieBreaker(string(s.ID)), TooOld: known && last.tooOld()})
 	}
 	return out
 }

@@ -8,16 +8,12 @@ import (
 	"rcd/internal/version"
 )
 
-// peerProtocol is the version of the messages between controllers. A controller that reports one is
-// newer than 0.10.0, whatever its build is called.
+// peerProtocol is the version of the messages between controllers.
 const peerProtocol = 1
 
-// tooOld reports whether a report is from a controller that is older than version.Previous. At that
-// release's feature level, a controller may have any version string, because scripts/release accepts
-// any. Older controllers halt at that level.
-func (id *Identity) tooOld(r report) bool {
-	return r.Protocol == 0 && !version.Supported(r.Build) && id.Level() != version.PreviousLevel
-}
+// tooOld reports whether a report is from a controller that is older than version.Previous. The build
+// cannot show that, because scripts/release accepts any version.
+func (r report) tooOld() bool { return r.Protocol < peerProtocol }
 
 // checkVersion returns an error if the last report from a peer's data directory shows that it is too
 // old. Stored reports count, so a controller that was upgraded too far exchanges nothing with the
@@ -30,7 +26,7 @@ func (id *Identity) checkVersion(peer mux.Identity) error {
 	reports.mu.Lock()
 	last, known := reports.byID[peer.NodeID]
 	reports.mu.Unlock()
-	if !known || last.Incarnation != peer.Incarnation || !id.tooOld(last) {
+	if !known || last.Incarnation != peer.Incarnation || !last.tooOld() {
 		return nil
 	}
 	return fmt.Errorf("controller %s has version %s, which is too old for %s (version %s); %s",

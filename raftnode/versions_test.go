@@ -10,12 +10,12 @@ import (
 	"rcd/internal/version"
 )
 
-// poseAs makes a running host report a build as versions up to 0.10.0 do.
-func (h *host) poseAs(build string) {
+// poseAs makes a running host report a build and a protocol. Versions up to 0.10.0 report none.
+func (h *host) poseAs(build string, protocol int) {
 	reports := h.node.reports
 	reports.mu.Lock()
 	defer reports.mu.Unlock()
-	reports.self.Build, reports.self.Protocol = build, 0
+	reports.self.Build, reports.self.Protocol = build, protocol
 	signal(reports.unsent)
 }
 
@@ -37,17 +37,17 @@ func TestAnOldControllerReceivesNoEntriesUntilItIsUpgraded(t *testing.T) {
 			old = r.hosts["c2"]
 		}
 		oldID := old.node.config.NodeID
-		old.poseAs("0.9.0")
+		old.poseAs("0.10.0", 0)
 		time.Sleep(2*gossipInterval + 2*membershipInterval)
 		r.write("new")
 		time.Sleep(time.Minute)
 		if old.state.count("new") != 0 || !leader.refuses(oldID) {
 			t.Fatal("the leader still replicates to the old controller")
 		}
-		if !r.log.contains("has version 0.9.0") || !r.log.contains(version.UpgradeStep) {
+		if !r.log.contains("has version 0.10.0") || !r.log.contains(version.UpgradeStep) {
 			t.Error("the log lacks the version or the step")
 		}
-		old.poseAs("0.10.0-dev+fb058777")
+		old.poseAs("2027.1-lab", peerProtocol)
 		poll.True(t, "the entry on the upgraded controller", func() bool { return old.state.count("new") > 0 })
 	})
 }
@@ -58,7 +58,7 @@ func TestStoredVersionsCountUntilTheirControllersReportOthers(t *testing.T) {
 		r.startAll()
 		r.write("before")
 		for _, h := range r.hosts {
-			h.poseAs("1.0.0")
+			h.poseAs("1.0.0", 0)
 		}
 		time.Sleep(3 * gossipInterval)
 		c2 := r.hosts["c2"].node.identity.Self()
@@ -77,23 +77,5 @@ func TestStoredVersionsCountUntilTheirControllersReportOthers(t *testing.T) {
 		poll.True(t, "the entry on every controller", func() bool {
 			return r.hosts["c1"].state.count("after") > 0 && r.hosts["c2"].state.count("after") > 0 && r.hosts["c3"].state.count("after") > 0
 		})
-	})
-}
-
-func TestThePreviousReleaseMayHaveAnyVersionString(t *testing.T) {
-	virtual(t, nil, []string{"c1", "c2", "c3"}, func(t *testing.T, r *rig) {
-		r.startAll()
-		for _, h := range r.hosts {
-			if err := h.node.identity.RaiseLevel(version.PreviousLevel); err != nil {
-				t.Fatal(err)
-			}
-		}
-		r.hosts["c3"].poseAs("2027.1-lab")
-		time.Sleep(2*gossipInterval + 2*membershipInterval)
-		if r.hosts["c1"].refuses("c3") {
-			t.Fatal("c1 refuses a controller that supports the cluster's feature level")
-		}
-		r.write("new")
-		poll.True(t, "the entry on c3", func() bool { return r.hosts["c3"].state.count("new") > 0 })
 	})
 }

@@ -8,5 +8,5 @@ const HeaderVersion = "Rc-Version"
 
 // VersionGuard is a suffix for HeaderRequestID. Controllers that send HeaderVersion remove it. For
 // earlier ones, it makes the ID longer than their limit of 256 bytes, so they reject the request with
-// status 400 and change nothing. A client can therefore send a change before it knows the version.
+// status 400 and change nothing. A client can therefore send a change without knowing the version.
 var VersionGuard = "; needs " + HeaderVersion + " " + strings.Repeat(".", 256)

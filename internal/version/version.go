@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"runtime/debug"
-	"strings"
 )
 
 // next is the release that this source will become.
@@ -21,18 +20,6 @@ const PreviousLevel = 11
 // UpgradeStep tells an operator what to do about a controller that is older than Previous.
 const UpgradeStep = "upgrade all controllers to " + Previous + " first, or stop all controllers and agents, " +
 	"install the new version everywhere and start them again"
-
-// Supported reports whether a version that another program reports, such as 0.11.0-dev+794d2ba1, is
-// that of the previous release or of this one. It does not compare numbers, because versions up to
-// 0.5.0 report arbitrary ones, such as 1.0.0. Later releases must be recognized in another way.
-func Supported(reported string) bool {
-	for _, release := range []string{Previous, next} {
-		if strings.HasPrefix(reported, release[:strings.LastIndex(release, ".")+1]) {
-			return true
-		}
-	}
-	return false
-}
 
 // First is the version whose data needs scripts/migrate.
 const First = "0.1.0"

@@ -60,14 +60,3 @@ func TestTheTableOfVersionsHasEachReleaseWithItsLevel(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyThisReleaseAndThePreviousOneAreSupported(t *testing.T) {
-	for reported, want := range map[string]bool{
-		"0.11.0": true, "0.11.2": true, "0.11.0-dev": true, "0.11.0-dev+0207a511.modified": true, Own("").String(): true,
-		"0.10.0": false, "0.10.0-dev+fb058777": false, "0.1.1": false, "0.110.0": false, "dev": false, "1.0.0": false, "": false,
-	} {
-		if got := Supported(reported); got != want {
-			t.Errorf("Supported(%q) = %t, want %t", reported, got, want)
-		}
-	}
-}
