@@ -86,28 +86,12 @@ func addCleanup(d *wire.Disk, e *wire.LowDisk, jobs func(uint64) *model.Job) {
 		d.Space = &wire.DiskSpace{Bytes: d.Space.Bytes, FreeBytes: e.Free, Low: true, LowInodes: e.Inodes, Full: full}
 		d.Partial = true
 	}
-	withOwner := func(b wire.JobBytes) wire.DiskJob {
-		job := wire.DiskJob{JobID: model.JobID(b.Job), Bytes: b.Bytes}
-		if j := jobs(b.Job); j != nil {
-			job.User = j.Submitter
-		}
-		return job
-	}
-	largestOf := func(set *wire.ProtectedJobs) (largest []wire.DiskJob) {
-		if set == nil {
-			return nil
-		}
-		for _, b := range set.Largest {
-			largest = append(largest, withOwner(b))
-		}
-		return largest
-	}
-	d.Cleanup = &wire.DiskCleanup{FreeBytes: e.Free, ReserveBytes: e.Reserve, Outside: e.Outside, InVolumes: e.InVolumes}
-	if e.Jobs > 0 {
-		d.Cleanup.AtRisk = &wire.DiskJobs{Jobs: e.Jobs, Bytes: e.AtRisk, Largest: largestOf(e.Endangered)}
-	}
+	d.Cleanup = &wire.DiskCleanup{FreeBytes: e.Free, Outside: e.Outside, InVolumes: e.InVolumes}
 	if e.Largest != nil {
-		d.Cleanup.Largest = new(withOwner(*e.Largest))
+		d.Cleanup.Largest = &wire.DiskJob{JobID: model.JobID(e.Largest.Job), Bytes: e.Largest.Bytes}
+		if j := jobs(e.Largest.Job); j != nil {
+			d.Cleanup.Largest.User = j.Submitter
+		}
 	}
 }
 

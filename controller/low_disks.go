@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,35 +25,13 @@ type lowDisk struct {
 	blocksJobs bool
 }
 
-// diskStage is how urgently a low disk needs attention. Each stage has its own title, and a new
-// title triggers a webhook, so an open alarm does not hide a change for the worse.
-type diskStage int
-
-const (
-	diskLow    diskStage = iota // nothing fails yet, and no results are at risk
-	diskFull                    // writes fail
-	diskAtRisk                  // a 0.10.0 agent may delete the only copy of results
-)
-
 // isFull is like d.IsFull, but also handles a disk for which the host has sent a cleanup warning
 // and no measurement. That happens briefly after an agent starts.
 func isFull(d wire.Disk) bool {
 	if d.Space == nil && d.Cleanup != nil {
-		return d.Cleanup.FreeBytes < min(fullBelow, cmp.Or(d.Cleanup.ReserveBytes, fullBelow))
+		return d.Cleanup.FreeBytes < fullBelow
 	}
 	return d.IsFull()
-}
-
-func stageOf(d wire.Disk) diskStage {
-	switch c := d.Cleanup; {
-	case c != nil && c.AtRisk != nil:
-		return diskAtRisk
-	case isFull(d):
-		return diskFull
-	case c != nil && c.FreeBytes < c.ReserveBytes: // the next job's results are not safe
-		return diskAtRisk
-	}
-	return diskLow
 }
 
 // reportLowDisks raises an alarm for each low disk of the connected hosts, and updates the warnings
@@ -67,7 +44,7 @@ func (c *Controller) reportLowDisks(view *fsm.View, contacts []session.Contact) 
 	for _, d := range disks {
 		alarm := d.alarm(view.Job)
 		alarm.Since = c.now(view)
-		if stageOf(d.Disk) == diskFull && c.node.DiskFull() && d.is(c.node.DiskID()) {
+		if isFull(d.Disk) && c.node.DiskFull() && d.is(c.node.DiskID()) {
 			alarm.PartOf = c.config.NodeID // this controller's disk_full alarm reports the same disk
 		}
 		alarms[alarm.Code] = append(alarms[alarm.Code], alarm)
@@ -76,9 +53,9 @@ func (c *Controller) reportLowDisks(view *fsm.View, contacts []session.Contact) 
 	c.alarms.replace(wire.AlarmDiskSpace, alarms[wire.AlarmDiskSpace])
 }
 
-// lowDisks lists each low disk once, the most urgent first.
+// lowDisks lists each low disk once, the full ones first.
 func lowDisks(contacts []session.Contact, state diskState) (all []*lowDisk) {
-	var reports []*lowDisk
+	var full, others []*lowDisk
 	for _, h := range contacts {
 		if !h.Attached {
 			continue
@@ -90,12 +67,15 @@ func lowDisks(contacts []session.Contact, state diskState) (all []*lowDisk) {
 			low := &lowDisk{Disk: d, hosts: []string{h.Host}}
 			low.key, low.name = identifyDisk(h.Host, d, i == 0)
 			low.blocksJobs = isFull(d) && holdsResults(d) && refusesFiles(state, h.Host)
-			reports = append(reports, low)
+			if isFull(d) {
+				full = append(full, low)
+			} else {
+				others = append(others, low)
+			}
 		}
 	}
-	slices.SortStableFunc(reports, func(a, b *lowDisk) int { return cmp.Compare(stageOf(b.Disk), stageOf(a.Disk)) })
 	byKey, totals := map[string]*lowDisk{}, map[string]*wire.StorageTotals{}
-	for _, r := range reports {
+	for _, r := range slices.Concat(full, others) {
 		first := byKey[r.key]
 		if first == nil {
 			first = r
@@ -139,13 +119,8 @@ func (d *lowDisk) alarm(jobs func(uint64) *model.Job) wire.Alarm {
 		Code: wire.AlarmHostDisk, Subject: d.key, Headline: d.title(), Message: d.conditionText() + d.impactText(),
 		Hosts: model.ListHosts(slices.Sorted(slices.Values(d.hosts))...), Command: "rc describe " + d.hosts[0],
 	}
-	switch stage := stageOf(d.Disk); {
-	case stage == diskLow:
+	if !isFull(d.Disk) {
 		alarm.Code = wire.AlarmDiskSpace
-	case stage == diskAtRisk && isFull(d.Disk):
-		alarm.Headline += ", and results are at risk"
-	case stage == diskAtRisk:
-		alarm.Headline = "results are at risk on " + d.name
 	}
 	if len(d.hosts) == 1 {
 		alarm.Host = d.hosts[0]
@@ -176,13 +151,9 @@ func (d *lowDisk) conditionText() string {
 
 // impactText returns the clause that follows conditionText, or "" if nothing is affected yet.
 func (d *lowDisk) impactText() string {
-	switch stage := stageOf(d.Disk); {
-	case stage == diskLow:
+	switch {
+	case !isFull(d.Disk):
 		return ""
-	case stage == diskAtRisk && d.Cleanup.AtRisk == nil:
-		return ", so results may be deleted as soon as jobs finish"
-	case stage == diskAtRisk:
-		return ", so the only copy of the results of " + textfmt.Count(d.Cleanup.AtRisk.Jobs, "finished job") + " may be deleted"
 	case d.blocksJobs:
 		return ", so jobs with files cannot start"
 	}

@@ -53,12 +53,8 @@ func hostWith(name string, low *wire.LowDisk, disks ...wire.Disk) session.Contac
 	return session.Contact{Host: name, Attached: true, LowDisk: low, Storage: &wire.StorageReport{Disks: disks}}
 }
 
-func modelAtRisk() *wire.LowDisk {
-	job := wire.JobBytes{Job: 7, Bytes: 8 * megabyte}
-	return &wire.LowDisk{
-		ID: "data", Free: 85 * megabyte, Reserve: 60 * megabyte, AtRisk: job.Bytes, Jobs: 1, Largest: &job,
-		Endangered: &wire.ProtectedJobs{Jobs: 1, Bytes: job.Bytes, Largest: []wire.JobBytes{job}},
-	}
+func modelWarning() *wire.LowDisk {
+	return &wire.LowDisk{ID: "data", Free: 85 * megabyte, Largest: &wire.JobBytes{Job: 7, Bytes: 8 * megabyte}}
 }
 
 func diskAlarms(contacts ...session.Contact) (alarms []wire.Alarm) {
@@ -86,17 +82,15 @@ func TestADiskAlarmHasOneCauseAndIsSeriousOnlyIfSomethingIsAtStake(t *testing.T)
 			"box2's disk is full, so jobs with files cannot start. ann's volumes use 504 of 602 MB", "ann"},
 		"low": {hostWith("box", nil, jobDisk(85*megabyte, annsVolumes)), minor,
 			"box's disk is nearly full (85.0 MB free). ann's volumes use 504 of 602 MB", "ann"},
-		"volumes beside a model": {hostWith("box", modelAtRisk(), jobDisk(85*megabyte, annsVolumes, bobsModel)), serious,
-			"box's disk is nearly full (85.0 MB free), so the only copy of the results of 1 finished job may be deleted. ann's volumes use 504 of 602 MB", "ann"},
-		"other files":    {hostWith("box", modelAtRisk(), jobDisk(85*megabyte, bobsModel)), serious, ". Files that rc does not manage use 509 of 602 MB", ""},
-		"outdated usage": {hostWith("box", modelAtRisk(), roomy), serious, ". rc has not yet attributed 509 of 602 MB", ""},
+		"volumes beside a model": {hostWith("box", modelWarning(), jobDisk(85*megabyte, annsVolumes, bobsModel)), minor,
+			"box's disk is nearly full (85.0 MB free). ann's volumes use 504 of 602 MB", "ann"},
+		"other files":    {hostWith("box", modelWarning(), jobDisk(85*megabyte, bobsModel)), minor, ". Files that rc does not manage use 509 of 602 MB", ""},
+		"outdated usage": {hostWith("box", modelWarning(), roomy), minor, ". rc has not yet attributed 509 of 602 MB", ""},
 		"unknown owners": {hostWith("box", nil, jobDisk(85*megabyte, bobsModel, wire.StorageUse{ResultBytes: 500 * megabyte})), minor,
 			"owners are unknown use 500 of 602 MB", ""},
-		"below a 0.10.0 agent's reserve": {hostWith("box", &wire.LowDisk{ID: "data", Free: 85 * megabyte, Reserve: 90 * megabyte}, jobDisk(85*megabyte)), serious,
-			"may be deleted as soon as jobs finish", ""},
-		"a current agent's warning": {hostWith("box", &wire.LowDisk{ID: "data", Free: 85 * megabyte}, jobDisk(85*megabyte)), minor,
+		"a warning without a job": {hostWith("box", &wire.LowDisk{ID: "data", Free: 85 * megabyte}, jobDisk(85*megabyte)), minor,
 			"box's disk is nearly full (85.0 MB free). ", ""},
-		"no storage report": {session.Contact{Host: "box", Attached: true, LowDisk: modelAtRisk()}, serious, "may be deleted. bob's job j-7 uses 8.0 MB", ""},
+		"no storage report": {session.Contact{Host: "box", Attached: true, LowDisk: modelWarning()}, minor, "free). bob's job j-7 uses 8.0 MB", ""},
 		"a quota at 92%": {hostWith("box", nil, roomy, volumeDisk("nas:/home/ann", terabyte, terabyte*8/100)), minor,
 			"the share nas:/home/ann is nearly full (80.0 GB free)", ""},
 		"a full share": {hostWith("box", nil, roomy, volumeDisk("nas:/home", 510*megabyte, 0, annsVolumes)), serious,
@@ -129,7 +123,7 @@ func TestEachDiskAndStageHasItsOwnAlarmButAShareHasOne(t *testing.T) {
 	keys := map[string]bool{}
 	for _, alarms := range [][]wire.Alarm{
 		diskAlarms(hostWith("a", nil, low, share), hostWith("b", nil, low, share)),
-		diskAlarms(hostWith("a", modelAtRisk(), low, share)),
+		diskAlarms(hostWith("a", modelWarning(), low, share)),
 		diskAlarms(hostWith("b", nil, low, share), hostWith("a", nil, jobDisk(0))),
 	} {
 		for _, a := range alarms {
@@ -139,15 +133,15 @@ func TestEachDiskAndStageHasItsOwnAlarmButAShareHasOne(t *testing.T) {
 			}
 		}
 	}
-	if len(keys) != 5 {
-		t.Errorf("got the alarms %v, want one for the share, one for b and three for a", keys)
+	if len(keys) != 4 {
+		t.Errorf("got the alarms %v, want one for the share, one for b and two for a", keys)
 	}
 }
 
-func TestStorageNamesTheOwnersOfResultsAtRisk(t *testing.T) {
-	host := hostWith("box2", modelAtRisk(), jobDisk(85*megabyte))
+func TestStorageNamesTheOwnerOfTheLargestJob(t *testing.T) {
+	host := hostWith("box2", modelWarning(), jobDisk(85*megabyte))
 	want := wire.DiskJob{JobID: "j-7", User: "bob", Bytes: 8 * megabyte}
-	if got := disksOf(host, bobsCluster{})[0].Cleanup.AtRisk; got.Jobs != 1 || got.Largest[0] != want {
+	if got := disksOf(host, bobsCluster{})[0].Cleanup.Largest; *got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if d := host.Storage.Disks[0]; d.Cleanup != nil || d.IsFull() {
@@ -170,18 +164,5 @@ func TestAFullDiskKeepsItsAlarmWhileItsAgentRestarts(t *testing.T) {
 	restarted := diskAlarms(session.Contact{Host: "box2", Attached: true, LowDisk: warning})[0]
 	if restarted.Subject != measured.Subject || restarted.Headline != "box2's disk is full" {
 		t.Errorf("got %+v, want the same problem as %+v", restarted, measured)
-	}
-}
-
-// Only a new title makes the webhook announce an open problem again.
-func TestEachSeriousStageOfADiskHasItsOwnTitle(t *testing.T) {
-	for want, host := range map[string]session.Contact{
-		"results are at risk on box's disk":           hostWith("box", modelAtRisk(), jobDisk(85*megabyte)),
-		"box's disk is full, and results are at risk": hostWith("box", modelAtRisk(), jobDisk(0)),
-		"box's disk is full":                          hostWith("box", nil, jobDisk(0)),
-	} {
-		if got := diskAlarms(host)[0]; got.Headline != want || got.Subject != "box" {
-			t.Errorf("got %+v, want the title %q", got, want)
-		}
 	}
 }

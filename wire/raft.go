@@ -86,7 +86,7 @@ const (
 	AlarmWebhookDropped   = "webhook_dropped"     // the webhook receiver has rejected some webhooks for good
 	AlarmClocks           = "clocks_differ"       // the clocks of the controllers differ by more than 2 s
 	AlarmHostClocks       = "host_clocks_differ"  // the clock of a host differs from those of the controllers by more than 2 s
-	AlarmHostDisk         = "host_disk_low"       // a disk that jobs write to is full, or results on it are at risk
+	AlarmHostDisk         = "host_disk_low"       // a disk that jobs write to is full
 	AlarmDiskSpace        = "disk_space_low"      // a disk that jobs write to is nearly full; a minor problem
 	AlarmDuplicateHost    = "duplicate_host"      // two running agents use the same host name
 	AlarmHostRefused      = "host_refused"        // the token of a host was lost with a lease table

@@ -296,7 +296,6 @@ func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 	if !short || (!hasUnfetched && !full) {
 		return nil, short
 	}
-	// Reserve stays zero, because no amount of free space puts results at risk.
 	return &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Inodes: lack.Bytes <= 0}, true
 }
 

@@ -108,7 +108,7 @@ func TestALargeDiskWarnsAndKeepsResultsBelowTheReserve(t *testing.T) {
 	}
 	h.squeeze(2*gib + 1)
 	h.wantFiles("j-1/result")
-	if low := h.LowDisk(); low == nil || low.Free/unit != 2*gib+1 || low.Reserve != 0 {
+	if low := h.LowDisk(); low == nil || low.Free/unit != 2*gib+1 {
 		t.Fatalf("the warning is %+v", low)
 	}
 	h.squeeze(2*gib - 1) // takes the recent bundle

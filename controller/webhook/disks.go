@@ -9,8 +9,7 @@ import (
 )
 
 // A disk has up to two problems with the same subject: wire.AlarmDiskSpace while it is merely low,
-// and wire.AlarmHostDisk while it is full or results are at risk. The second is announced again
-// whenever its title changes.
+// and wire.AlarmHostDisk while it is full. The second is announced again whenever its title changes.
 
 // diskGoneAfter replaces goneAfter for disks. Free space crosses a threshold in both directions
 // whenever a job writes a checkpoint and deletes the previous one.

@@ -76,7 +76,7 @@ type aspect struct {
 
 // changes returns the commands that update the problems in the cluster state (stored) to match the
 // current ones (found). Once a problem has lasted for afterMS, its command sets Posted, which
-// triggers a webhook. An alarm about a full disk or results at risk is urgent, so it is posted as
+// triggers a webhook. An alarm about a full disk is urgent, so it is posted as
 // soon as a second check finds it.
 func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowMS, afterMS int64) (out []command.ProblemSet) {
 	rows := map[string]*model.Problem{}
