@@ -103,8 +103,6 @@ func (e *APIError) Is(target error) bool {
 		return e.Code == wire.CodeJobEnded
 	case ErrNotFound:
 		return e.Status == http.StatusNotFound && e.Code != codeUnknownRoute || e.Code == wire.CodeNotFound
-	case ErrUnknownRoute:
-		return e.Code == codeUnknownRoute || e.Status == http.StatusMethodNotAllowed
 	case ErrForbidden:
 		return e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden
 	case ErrHoldEnded:
@@ -131,9 +129,6 @@ const (
 	codeHoldEnded      = "hold_ended"
 	codeHoldWaiting    = "hold_waiting"
 )
-
-// ErrUnknownRoute means that the controller is too old for a request.
-var ErrUnknownRoute = errors.New("the controller does not support the request")
 
 // codeUnknownRoute is the code for a request that the controller does not support. It does not mean
 // that an object was not found.

@@ -9,7 +9,7 @@ import (
 
 // KillPage is KillWith for up to wire.MaxKillPage jobs, which are killed in any order. It returns the
 // error of each job that was not killed. After an error for the whole request, any of the jobs may
-// have been killed. That error matches ErrUnknownRoute if the controllers are too old.
+// have been killed.
 func (c *Client) KillPage(ctx context.Context, ids []string, o KillOptions) (refused map[string]error, err error) {
 	result, err := change[wire.KillPageResult](ctx, c, http.MethodPost, "/v1/jobs:kill", wire.KillPage{KillRequest: c.killRequest(o), Jobs: ids})
 	if err != nil {

@@ -14,8 +14,7 @@ import (
 
 // ReadResults reads the results of many jobs with one request and no transfer job, and returns an
 // answer for each query by its job ID. It changes nothing but the audit log, and is retried like a
-// read. A controller that is too old returns an *APIError with status 404 or 405. The format is
-// internal to rc; programs should use Copy and StoredResults.
+// read. The format is internal to rc; programs should use Copy and StoredResults.
 func (c *Client) ReadResults(ctx context.Context, in wire.ResultsPageRequest) (map[string]*wire.JobResults, error) {
 	in.Submitter = cmp.Or(in.Submitter, c.submitter)
 	a, err := c.answer(ctx, &call{

@@ -18,13 +18,6 @@ func (c *Client) Unfetched(ctx context.Context, in wire.UnfetchedRequest) (*wire
 	return change[wire.UnfetchedList](ctx, c, http.MethodPost, "/v1/unfetched:list", in)
 }
 
-// DeleteUnfetched permanently deletes one directory that Unfetched has listed. Only its owner and
-// administrators may call it, and it is safe to repeat. A host that fails to delete does not cause
-// an error, so check the state.
-func (c *Client) DeleteUnfetched(ctx context.Context, dir wire.UnfetchedResults) (*wire.HostDeletion, error) {
-	return change[wire.HostDeletion](ctx, c, http.MethodPost, unfetchedPath(dir, "delete"), c.directoryRequest(dir))
-}
-
 // ReadUnfetched writes the index of one of the caller's directories to out, or with a version from
 // that index, the bytes of its files in the range [from, until). The format and the errors are those
 // of ReadServed.

@@ -53,7 +53,7 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		return here, nil
 	}
 	if open.Deletions != nil {
-		go serveDeletions(there, open.Deletions.List, n.cluster.protocol)
+		go serveDeletions(there, open.Deletions.List)
 		return here, nil
 	}
 	if open.Delete != nil && open.Delete.Unfetched {

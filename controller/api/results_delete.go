@@ -315,38 +315,13 @@ func (s *server) deleteOnHosts(ctx context.Context, all []*deletion) error {
 	return ifNotLeader(errs)
 }
 
-// singleOrdersWithin is how long a request keeps sending single orders to a host. With hostTimeout
-// for the last one, that is less than requestDeadline.
-const singleOrdersWithin = time.Second
-
 // deleteOnHost sends orders to the host of caller, and returns their outcomes. After an error, it
 // returns only the first ones.
-func (s *server) deleteOnHost(ctx context.Context, caller *model.Job, orders []wire.DeleteOrder) (done []wire.HostResults, err error) {
-	deadline := time.Now().Add(singleOrdersWithin)
-	if len(orders) > 1 {
-		done, err = s.outcomesOf(ctx, caller, wire.StreamOpen{Deletions: &wire.DeleteOrders{List: orders}}, len(orders))
-		if len(done) > 0 || time.Now().After(deadline) {
-			return done, err
-		}
+func (s *server) deleteOnHost(ctx context.Context, caller *model.Job, orders []wire.DeleteOrder) (done []wire.HostResults, _ error) {
+	open := wire.StreamOpen{Deletions: &wire.DeleteOrders{List: orders}}
+	if len(orders) == 1 {
+		open = wire.StreamOpen{Job: model.JobID(orders[0].Directory), Delete: &orders[0]}
 	}
-	// A 0.10.0 agent accepts only single orders, and closes any other stream at once.
-	for i, order := range orders {
-		if i > 0 && time.Now().After(deadline) {
-			done = append(done, wire.HostResults{State: wire.DeletionRunning}) // the client repeats it
-			continue
-		}
-		one, err := s.outcomesOf(ctx, caller, wire.StreamOpen{Job: model.JobID(order.Directory), Delete: &order}, 1)
-		if err != nil {
-			return done, err
-		}
-		done = append(done, one...)
-	}
-	return done, nil
-}
-
-// outcomesOf opens a stream to the host of caller, and reads n outcomes. After an error, it returns
-// those that it has read.
-func (s *server) outcomesOf(ctx context.Context, caller *model.Job, open wire.StreamOpen, n int) (done []wire.HostResults, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 	conn, err := s.backend.Attach(ctx, caller, 0, open)
@@ -355,7 +330,7 @@ func (s *server) outcomesOf(ctx context.Context, caller *model.Job, open wire.St
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	for range n {
+	for range orders {
 		frame, err := wire.ReadFrame(conn, nil)
 		if err != nil {
 			return done, err

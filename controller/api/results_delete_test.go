@@ -95,13 +95,9 @@ func TestOnlyTheOwnerAndAdministratorsPurge(t *testing.T) {
 	})
 }
 
-// serveDeletions simulates an agent that frees as many bytes as a job's number. An old one closes
-// the stream.
-func serveDeletions(conn net.Conn, orders []wire.DeleteOrder, protocol uint32) {
+// serveDeletions simulates an agent that frees as many bytes as a job's number.
+func serveDeletions(conn net.Conn, orders []wire.DeleteOrder) {
 	defer func() { _ = conn.Close() }()
-	if protocol < wire.AgentProtocol {
-		return
-	}
 	for _, order := range orders {
 		if order.Unfetched {
 			serveUnfetchedDeletion(conn, order)
@@ -169,7 +165,7 @@ func TestAPageDeletesOnlyWhatItsCallerMay(t *testing.T) {
 	}
 }
 
-func TestAPageIsDeletedDespiteAFailingLogOrAnOldAgent(t *testing.T) {
+func TestAPageIsDeletedDespiteAFailingLog(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		const body = `{"submitter":"root","jobs":["j-1","j-2"]}`
 		c.runPage(n, command.LevelResultsDelete)
@@ -178,8 +174,6 @@ func TestAPageIsDeletedDespiteAFailingLogOrAnOldAgent(t *testing.T) {
 		c.nodes["c1"].propose.Store(nil)
 		n.refuses(command.FeatureRefused, "POST", "/v1/results/delete", adminToken, `{"purge":true,"jobs":["j-1"]}`)
 
-		c.protocol = wire.MinAgentProtocol
-		n.deletesPage(t, adminToken, body, "deleted 1500, deleted 1500")
 		c.nodes["c1"].detached.Store(true)
 		n.deletesPage(t, adminToken, body, "host_away 0, host_away 0")
 	})

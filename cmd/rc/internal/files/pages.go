@@ -223,7 +223,7 @@ func (r *reader) prefetch(ctx context.Context, queries []wire.ResultsQuery) erro
 }
 
 // readPage returns an error only if requests for single jobs would fail too. After any other
-// failure, such as that of a controller without pages, it returns no answers.
+// failure, it returns no answers.
 func (r *reader) readPage(ctx context.Context, queries []wire.ResultsQuery) (map[string]*wire.JobResults, error) {
 	answers, err := r.ReadResults(ctx, wire.ResultsPageRequest{Fetch: r.fetchID, Jobs: queries})
 	if err != nil && (errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil) {

@@ -12,8 +12,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/config"
 	"rcd/internal/disk/durable"
@@ -28,8 +26,6 @@ const (
 	resendTimeout = 2 * time.Second
 	// resendPage is small, so that a slow cluster can still answer a page within resendTimeout.
 	resendPage = 100
-	// parallelReceipts is the number of concurrent requests to a controller that accepts no pages.
-	parallelReceipts = 8
 )
 
 // Outbox delivers receipts to a cluster. It stores those that the cluster has not answered in the
@@ -49,8 +45,6 @@ func OutboxOf(conf config.Config) Outbox {
 
 // ReceiptCluster is the part of *client.Client that an Outbox uses.
 type ReceiptCluster interface {
-	Job(ctx context.Context, id string) (*wire.Job, error)
-	ReportFetched(ctx context.Context, jobID string, fetched wire.FetchedRequest) error
 	ReportFetchedPage(ctx context.Context, receipts []Receipt) (*wire.FetchedPageResult, error)
 }
 
@@ -67,16 +61,12 @@ func (o Outbox) Send(ctx context.Context, c ReceiptCluster, receipts []Receipt, 
 	}
 	failed := false
 	for page := range slices.Chunk(receipts, wire.MaxFetchedPage) {
-		answered := make([]bool, len(page))
-		if !failed {
-			answered = deliver(ctx, c, page)
-		}
-		for i, r := range page {
-			if answered[i] {
-				o.remove(r)
-			} else {
+		failed = failed || !deliver(ctx, c, page)
+		for _, r := range page {
+			if failed {
 				o.store(r)
-				failed = true
+			} else {
+				o.remove(r)
 			}
 		}
 	}
@@ -102,64 +92,24 @@ func (o Outbox) Resend(ctx context.Context, c ReceiptCluster) {
 			page = append(page, r)
 			files = append(files, file)
 		}
-		answered := deliver(ctx, c, page)
-		for i, file := range files {
-			if answered[i] {
-				_ = os.Remove(file) // sending it twice is harmless
-			}
-		}
-		if slices.Contains(answered, false) {
+		if !deliver(ctx, c, page) {
 			return
 		}
+		for _, file := range files {
+			_ = os.Remove(file) // sending it twice is harmless
+		}
 	}
 }
 
-// deliver sends a page of receipts, and reports for each whether it needs no further attempt.
-func deliver(ctx context.Context, c ReceiptCluster, page []Receipt) (answered []bool) {
+// deliver sends a page of receipts, and reports whether they need no further attempt.
+func deliver(ctx context.Context, c ReceiptCluster, page []Receipt) (answered bool) {
 	if len(page) == 0 {
-		return nil
+		return true
 	}
-	limited, cancel := context.WithTimeout(ctx, sendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	_, err := c.ReportFetchedPage(limited, page) // the refusal of a single receipt is final
-	if errors.Is(err, client.ErrUnknownRoute) {
-		return deliverSingly(ctx, c, page)
-	}
-	return slices.Repeat([]bool{isAnswered(err)}, len(page))
-}
-
-// deliverSingly is deliver for a 0.10.0 controller. It stops after the first failure.
-func deliverSingly(ctx context.Context, c ReceiptCluster, page []Receipt) (answered []bool) {
-	answered = make([]bool, len(page))
-	requests, ctx := errgroup.WithContext(ctx)
-	requests.SetLimit(parallelReceipts)
-	for i, r := range page {
-		requests.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-			defer cancel()
-			job, err := c.Job(ctx, r.Job)
-			if err == nil && job.SubmittedAt.Equal(r.SubmittedAt) {
-				err = report(ctx, c, r)
-			}
-			if answered[i] = isAnswered(err); answered[i] {
-				return nil
-			}
-			return err
-		})
-	}
-	_ = requests.Wait()
-	return answered
-}
-
-// report sends a receipt. A controller that cannot record downloads rejects the field Download as
-// unknown, but passes the rest on to the host.
-func report(ctx context.Context, c ReceiptCluster, r Receipt) error {
-	err := c.ReportFetched(ctx, r.Job, r.Request)
-	if rejection, rejected := errors.AsType[*client.APIError](err); rejected && rejection.Status == http.StatusBadRequest {
-		r.Request.Download = ""
-		return c.ReportFetched(ctx, r.Job, r.Request)
-	}
-	return err
+	_, err := c.ReportFetchedPage(ctx, page) // the refusal of a single receipt is final
+	return isAnswered(err)
 }
 
 // isAnswered reports whether a request succeeded, or was rejected for a reason that cannot change.

@@ -78,28 +78,10 @@ type recorder struct {
 	submitted time.Time
 	err       error
 	recorded  int
-	old       bool // it rejects the route and the field that version 0.10.0 lacks
 	pages     int
 }
 
-func (r *recorder) Job(context.Context, string) (*wire.Job, error) {
-	return &wire.Job{SubmittedAt: r.submitted}, r.err
-}
-
-func (r *recorder) ReportFetched(_ context.Context, _ string, fetched wire.FetchedRequest) error {
-	if r.err == nil && r.old && fetched.Download != "" {
-		return &client.APIError{Status: http.StatusBadRequest}
-	}
-	if r.err == nil {
-		r.recorded++
-	}
-	return r.err
-}
-
 func (r *recorder) ReportFetchedPage(_ context.Context, receipts []Receipt) (*wire.FetchedPageResult, error) {
-	if r.old {
-		return nil, &client.APIError{Status: http.StatusNotFound, Code: "http_404"}
-	}
 	r.pages++
 	for _, receipt := range receipts {
 		if r.err == nil && receipt.SubmittedAt.Equal(r.submitted) {
@@ -145,27 +127,13 @@ func TestAnUnansweredReceiptIsResentOnlyToItsJob(t *testing.T) {
 		"rejected":                {&client.APIError{Status: http.StatusNotFound}, written, 0},
 		"another job has this ID": {noLeader, written.Add(time.Hour), 0},
 	} {
-		for _, old := range []bool{false, true} {
-			outbox, cluster := Outbox{t.TempDir()}, &recorder{submitted: c.submitted, err: c.first, old: old}
-			outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written}}, nil)
-			outbox.Resend(t.Context(), cluster)
-			cluster.err = nil
-			outbox.Resend(t.Context(), cluster)
-			if cluster.recorded != c.want || !outbox.IsEmpty() {
-				t.Errorf("%s, old %v: recorded %d receipts and kept %d, want %d and 0", name, old, cluster.recorded, len(outbox.entries()), c.want)
-			}
-		}
-	}
-}
-
-func TestAReceiptReachesAControllerThatCannotRecordIt(t *testing.T) {
-	for _, first := range []error{nil, context.Canceled} {
-		outbox, cluster := Outbox{dir: t.TempDir()}, &recorder{submitted: written, err: first, old: true}
-		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written, Request: wire.FetchedRequest{Download: model.DownloadFinal}}}, nil)
+		outbox, cluster := Outbox{t.TempDir()}, &recorder{submitted: c.submitted, err: c.first}
+		outbox.Send(t.Context(), cluster, []Receipt{{Job: "j-1", SubmittedAt: written}}, nil)
+		outbox.Resend(t.Context(), cluster)
 		cluster.err = nil
 		outbox.Resend(t.Context(), cluster)
-		if cluster.recorded != 1 {
-			t.Errorf("after the error %v, the controller accepted %d receipts, want 1", first, cluster.recorded)
+		if cluster.recorded != c.want || !outbox.IsEmpty() {
+			t.Errorf("%s: recorded %d receipts and kept %d, want %d and 0", name, cluster.recorded, len(outbox.entries()), c.want)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,46 +56,22 @@ func firstRefusal(all []deleted) error {
 
 // deleteJobs deletes the files of finished jobs. See deleteInPages for the result.
 func (c Cluster) deleteJobs(ctx context.Context, ids []string, purge bool) ([]deleted, error) {
-	single := c.Client.DeleteResults
-	if purge {
-		single = c.Client.PurgeFiles
-	}
 	return deleteInPages(ctx, c, ids, func(ids []string) ([]deleted, error) {
-		if len(ids) > 1 {
-			return c.requestPage(ctx, wire.DeletionPage{Jobs: ids, Purge: purge}, ids)
-		}
-		done, err := single(ctx, ids[0])
-		if err != nil {
-			return nil, err
-		}
-		return []deleted{{ResultsDeletion: *done}}, nil
+		return c.requestPage(ctx, wire.DeletionPage{Jobs: ids, Purge: purge}, ids)
 	})
 }
 
 // deleteDirectories deletes unfetched directories. Each outcome that is not refused has one host.
 // See deleteInPages for the result.
 func (c Cluster) deleteDirectories(ctx context.Context, dirs []wire.UnfetchedResults) ([]deleted, error) {
-	away := map[string]bool{} // so that single requests wait only once for such a host
 	return deleteInPages(ctx, c, dirs, func(dirs []wire.UnfetchedResults) ([]deleted, error) {
-		if len(dirs) > 1 {
-			var page wire.DeletionPage
-			var ids []string
-			for _, dir := range dirs {
-				page.Directories = append(page.Directories, wire.DirectoryOnHost{Host: dir.Host, JobID: dir.JobID, LeaseID: dir.LeaseID})
-				ids = append(ids, dir.JobID)
-			}
-			return c.requestPage(ctx, page, ids)
+		var page wire.DeletionPage
+		var ids []string
+		for _, dir := range dirs {
+			page.Directories = append(page.Directories, wire.DirectoryOnHost{Host: dir.Host, JobID: dir.JobID, LeaseID: dir.LeaseID})
+			ids = append(ids, dir.JobID)
 		}
-		dir := dirs[0]
-		done := &wire.HostDeletion{Host: dir.Host, State: wire.DeletionHostAway}
-		if !away[dir.Host] {
-			var err error
-			if done, err = c.Client.DeleteUnfetched(ctx, dir); err != nil {
-				return nil, err
-			}
-		}
-		away[dir.Host] = done.State == wire.DeletionHostAway
-		return []deleted{{ResultsDeletion: wire.ResultsDeletion{JobID: dir.JobID, Hosts: []wire.HostDeletion{*done}}}}, nil
+		return c.requestPage(ctx, page, ids)
 	})
 }
 
@@ -117,22 +92,15 @@ func (c Cluster) requestPage(ctx context.Context, page wire.DeletionPage, ids []
 }
 
 // deleteInPages returns an outcome for each target, in the same order. After an error, it returns
-// those of the pages that have finished. request sends one request. For a single target, it must use
-// a route that a 0.10.0 controller has.
+// those of the pages that have finished. request sends one request.
 func deleteInPages[T any](ctx context.Context, c Cluster, targets []T, request func([]T) ([]deleted, error)) (all []deleted, _ error) {
-	size := wire.MaxDeletionPage
-	for len(all) < len(targets) {
-		rest := targets[len(all):]
-		page, err := repeatDeletion(ctx, c, rest[:min(size, len(rest))], request)
-		if errors.Is(err, client.ErrUnknownRoute) && size > 1 {
-			size = 1
-			continue
-		}
+	for part := range slices.Chunk(targets, wire.MaxDeletionPage) {
+		page, err := repeatDeletion(ctx, c, part, request)
 		all = append(all, page...)
 		if err != nil {
 			return all, err
 		}
-		if len(all) < len(targets) && len(all)%wire.MaxDeletionPage == 0 {
+		if len(all) < len(targets) {
 			c.emit(DeletionProgress{len(all), len(targets)})
 		}
 	}

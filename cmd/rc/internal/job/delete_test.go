@@ -3,10 +3,8 @@ package job
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 
 	"rcd/client"
@@ -15,7 +13,7 @@ import (
 )
 
 // arrayToDelete returns a cluster with the ended array a-1, whose controller answers deletions with answer.
-func arrayToDelete(t *testing.T, members int, answer func(w http.ResponseWriter, path string, in wire.DeletionPage) any) Cluster {
+func arrayToDelete(t *testing.T, members int, answer func(wire.DeletionPage) any) Cluster {
 	return Cluster{Client: clientOf(t, 0, func(w http.ResponseWriter, r *http.Request) {
 		var out any
 		if r.Method == http.MethodGet {
@@ -28,7 +26,7 @@ func arrayToDelete(t *testing.T, members int, answer func(w http.ResponseWriter,
 		} else {
 			var in wire.DeletionPage
 			_ = json.NewDecoder(r.Body).Decode(&in) // the test checks the outcome
-			out = answer(w, r.URL.Path, in)
+			out = answer(in)
 		}
 		_ = json.NewEncoder(w).Encode(out)
 	})}
@@ -37,7 +35,7 @@ func arrayToDelete(t *testing.T, members int, answer func(w http.ResponseWriter,
 func TestAnArrayIsDeletedInPagesDespiteSingleFailures(t *testing.T) {
 	const members = wire.MaxDeletionPage + 2
 	var sizes []int
-	c := arrayToDelete(t, members, func(_ http.ResponseWriter, _ string, in wire.DeletionPage) any {
+	c := arrayToDelete(t, members, func(in wire.DeletionPage) any {
 		sizes = append(sizes, len(in.Jobs))
 		var out wire.DeletionPageResult
 		for _, id := range in.Jobs {
@@ -75,25 +73,21 @@ func TestAnArrayIsDeletedInPagesDespiteSingleFailures(t *testing.T) {
 	}
 }
 
-func TestAPurgeThroughAnOldControllerReportsOnlyOtherJobsWithTheSameFiles(t *testing.T) {
-	var purged []string
-	c := arrayToDelete(t, 3, func(w http.ResponseWriter, path string, in wire.DeletionPage) any {
-		id := strings.Split(path, "/")[3]
-		if path == "/v1/results/delete" {
-			w.Header().Set(wire.HeaderInstance, "1")
-			w.WriteHeader(http.StatusNotFound)
-			return "404 page not found"
+func TestAPurgeInPagesReportsOnlyOtherJobsWithTheSameFiles(t *testing.T) {
+	const members = wire.MaxDeletionPage + 1
+	c := arrayToDelete(t, members, func(in wire.DeletionPage) any {
+		same := []string{"j-900"}
+		if len(in.Jobs) > 1 {
+			same = []string{model.JobID(members), "j-800", "j-900"}
 		}
-		purged = append(purged, fmt.Sprint(id, " ", in.Purge))
-		same := map[string][]string{"j-1": {"j-2", "j-3", "j-8"}, "j-2": {"j-3", "j-9"}, "j-3": {"j-9"}}[id]
-		return wire.ResultsDeletion{JobID: id, Purge: &wire.Purge{SameFiles: same}}
+		return wire.DeletionPageResult{Deletions: make([]wire.PagedDeletion, len(in.Jobs)), Purge: &wire.Purge{SameFiles: same}}
 	})
 	done, err := c.DeleteResults(t.Context(), "a-1", true)
-	if want := []string{"j-1 true", "j-2 true", "j-3 true"}; err != nil || !slices.Equal(purged, want) {
-		t.Fatalf("purged %q (%v), want %q", purged, err, want)
+	if err != nil || len(done.Jobs) != members {
+		t.Fatalf("purged %d jobs (%v), want %d", len(done.Jobs), err, members)
 	}
 	_, complete := done.Lines()
-	if same := done.Jobs[2].Purge.SameFiles; complete || !slices.Equal(same, []string{"j-9", "j-8"}) {
-		t.Errorf("complete is %v with the same files in %v, want false with j-9 and j-8", complete, same)
+	if same := done.Jobs[members-1].Purge.SameFiles; complete || !slices.Equal(same, []string{"j-900", "j-800"}) {
+		t.Errorf("complete is %v with the same files in %v, want false with j-900 and j-800", complete, same)
 	}
 }

@@ -159,7 +159,7 @@ func (c Cluster) killInPages(ctx context.Context, names []string, o client.KillO
 	for len(names) > 0 && outage == nil {
 		page := names[:min(len(names), wire.MaxKillPage)]
 		refused, err := c.Client.KillPage(ctx, page, o)
-		if errors.Is(err, client.ErrUnknownRoute) || errors.Is(err, client.ErrForbidden) { // a job's token can only kill singly
+		if errors.Is(err, client.ErrForbidden) { // a job's token can only kill singly
 			break
 		}
 		for _, id := range page {

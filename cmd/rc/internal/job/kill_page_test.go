@@ -25,7 +25,7 @@ func manyJobs() (rows []wire.JobRow, ids []string) {
 }
 
 func TestManyJobsAreKilledInPagesBeforeTheRunningOnes(t *testing.T) {
-	for pageStatus, wantRequests := range map[int]int{http.StatusOK: 4, http.StatusNotFound: 1202, http.StatusForbidden: 1202} {
+	for pageStatus, wantRequests := range map[int]int{http.StatusOK: 4, http.StatusForbidden: 1202} {
 		var mu sync.Mutex // guards paths
 		var paths []string
 		c := clientOf(t, time.Minute, func(w http.ResponseWriter, r *http.Request) {

@@ -54,9 +54,7 @@ func (c Cluster) Unfetched(ctx context.Context, q UnfetchedQuery) (*wire.Unfetch
 		return nil, failure.Misuse(suggest.Textf("%.100q is not a complete ID, such as j-12", q.ID).With(suggest.RC("List the IDs", "files", "--unfetched")))
 	}
 	list, err := c.Client.Unfetched(ctx, request)
-	if failure.HasCode(err, wire.CodeNotFound) && q.Host == "" { // only the route can be missing
-		return nil, errors.New("the controllers are too old to list unfetched results; ask an administrator to upgrade them")
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if err := c.awaitMeasuring(ctx, request, list); err != nil {

@@ -16,21 +16,28 @@ import (
 func unfetchedCluster(t *testing.T, list func(in wire.UnfetchedRequest) wire.UnfetchedList) (Cluster, *[]string) {
 	var deletions []string
 	c := clientOf(t, 0, func(w http.ResponseWriter, r *http.Request) {
-		var in wire.UnfetchedRequest
-		_ = json.NewDecoder(r.Body).Decode(&in) // a GET has no body
 		var out any
-		switch path := strings.Split(r.URL.Path, "/"); {
+		switch {
 		case r.Method == http.MethodGet:
 			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(http.StatusNotFound)
 			out = wire.Error{Code: wire.CodeNotFound, Message: "no such job"}
-		case path[2] == "hosts":
-			deletions = append(deletions, in.JobID+" on "+path[3])
-			out = wire.HostDeletion{Host: path[3], State: wire.DeletionDone}
-		case path[2] == "jobs":
-			deletions = append(deletions, "purge "+path[3])
-			out = wire.ResultsDeletion{Purge: &wire.Purge{}}
+		case r.URL.Path == "/v1/results/delete":
+			var in wire.DeletionPage
+			_ = json.NewDecoder(r.Body).Decode(&in) // the test checks the deletions
+			result := wire.DeletionPageResult{Deletions: make([]wire.PagedDeletion, len(in.Jobs))}
+			for _, dir := range in.Directories {
+				deletions = append(deletions, dir.JobID+" on "+dir.Host)
+				result.Deletions = append(result.Deletions, wire.PagedDeletion{Hosts: []wire.HostDeletion{{Host: dir.Host, State: wire.DeletionDone}}})
+			}
+			for _, id := range in.Jobs {
+				deletions = append(deletions, "purge "+id)
+				result.Purge = &wire.Purge{}
+			}
+			out = result
 		default:
+			var in wire.UnfetchedRequest
+			_ = json.NewDecoder(r.Body).Decode(&in) // the test checks the list
 			out = list(in)
 		}
 		_ = json.NewEncoder(w).Encode(out)
@@ -54,7 +61,7 @@ func TestALastCopyIsPurgedOnlyIfNoUnlistedDirectoryGoesWithIt(t *testing.T) {
 	}{
 		"no directory":          {results{last}, results{last}, wire.InventoryComplete, false, "purge j-1", 0},
 		"its host is away":      {results{last}, results{last}, wire.InventoryHostAway, false, "", 1},
-		"its host is too old":   {results{last}, results{last}, wire.InventoryTooOld, false, "", 1},
+		"a partial list":        {results{last}, results{last}, wire.InventoryPartial, false, "", 1},
 		"another host is away":  {results{last}, results{last}, wire.InventoryHostAway, true, "purge j-1", 0},
 		"a newer directory":     {results{last}, results{last, dir(wire.UnfetchedEarlierAttempt, 1)}, wire.InventoryComplete, false, "", 1},
 		"a second copy":         {results{dir(wire.UnfetchedDirectory, 9)}, results{last}, wire.InventoryComplete, false, "j-1 on box, purge j-1", 0},
