@@ -41,7 +41,6 @@ func (c *Client) Drain(ctx context.Context, host string, o DrainOptions) error {
 }
 
 // DrainPlan returns what the drain of a host does to its jobs, or what a new drain would do.
-// Controllers before version 0.11.0 refuse the request.
 func (c *Client) DrainPlan(ctx context.Context, host string) (*wire.DrainPlan, error) {
 	return get[wire.DrainPlan](ctx, c, "/v1/hosts/"+url.PathEscape(host)+"/drain")
 }

@@ -127,12 +127,7 @@ func (c *Client) Explain(ctx context.Context, o ExplainOptions) (*wire.Explain, 
 			q.Set(name, strconv.Itoa(n))
 		}
 	}
-	e, err := get[wire.Explain](ctx, c, "/v1/explain?"+q.Encode())
-	if err == nil && o.VRAMBytes != 0 && e.VRAMBytes == 0 { // an older controller ignores the parameter
-		return nil, &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
-			Message: "the controllers are too old for a job that states its GPU memory; upgrade them, or omit --vram"}
-	}
-	return e, err
+	return get[wire.Explain](ctx, c, "/v1/explain?"+q.Encode())
 }
 
 // Describe returns the details of one device.

@@ -95,7 +95,6 @@ func faultChanges(view *fsm.View, fault command.DeviceFault) bool {
 // Drain implements session.Backend. It proposes nothing if nothing would change, because the agent
 // repeats the request to get the remaining jobs.
 func (a agents) Drain(ctx context.Context, host string, d wire.HostDrain) (jobs []uint64, err error) {
-	d.Watch = d.Watch && !d.Shutdown // agents of 0.10.0 set both
 	if row := a.c.machine.View().Agent(host); d.Watch && (row == nil || row.Drain == nil) {
 		return nil, &session.Refusal{Code: "not_drained", Message: fmt.Sprintf("host %s is no longer drained: the drain was ended meanwhile", host)}
 	}

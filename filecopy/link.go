@@ -286,7 +286,7 @@ func (l *link) expect(k kind, v any, note func(string)) error {
 // connection. The connection must deliver what was written before it was closed.
 func (l *link) close(err error) {
 	if err != nil {
-		f := failure{Text: []byte(err.Error()), Revision: revision, MovedTo: MovedTo(err)}
+		f := failure{Text: []byte(err.Error()), MovedTo: MovedTo(err)}
 		switch {
 		case errors.Is(err, ErrNotFound):
 			f.Code, f.Deleted = codeNotFound, errors.Is(err, ErrDeleted)

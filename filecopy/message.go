@@ -11,10 +11,6 @@ import (
 // version is the version of the protocol.
 const version = 1
 
-// revision counts the additions to the protocol. Only clients up to 0.10.0 read it, and they treat a
-// host that omits it as too old.
-const revision = 6
-
 // kind is the type of a message.
 type kind byte
 
@@ -182,9 +178,8 @@ type done struct {
 	Unread int    `cbor:"2,keyasint,omitempty"` // files and directories that could not be copied
 	// Broken is the number of links that work at the source and not at the destination, and Example
 	// the index of the first one.
-	Broken   int  `cbor:"3,keyasint,omitempty"`
-	Example  int  `cbor:"4,keyasint,omitempty"`
-	Revision uint `cbor:"5,keyasint,omitempty"`
+	Broken  int `cbor:"3,keyasint,omitempty"`
+	Example int `cbor:"4,keyasint,omitempty"`
 	// Absent is the number of listed files that have not arrived. Growth is the size of the others at the
 	// destination, minus the listed size of all.
 	Absent int   `cbor:"6,keyasint,omitempty"`
@@ -206,10 +201,9 @@ const (
 )
 
 type failure struct {
-	Code     code   `cbor:"1,keyasint,omitempty"`
-	Text     []byte `cbor:"2,keyasint"`
-	Revision uint   `cbor:"3,keyasint,omitempty"`
-	Deleted  bool   `cbor:"4,keyasint,omitempty"` // ErrDeleted
+	Code    code   `cbor:"1,keyasint,omitempty"`
+	Text    []byte `cbor:"2,keyasint"`
+	Deleted bool   `cbor:"4,keyasint,omitempty"` // ErrDeleted
 
 	MovedTo []string `cbor:"40,keyasint,omitempty"` // the volume's new hosts; see movedError
 }

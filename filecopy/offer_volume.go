@@ -96,7 +96,7 @@ func (o *Offer) IsLocal(dir fs.FileInfo) bool {
 // Finish closes an offer without downloading anything. Unlike Close, it reports success to the
 // sender.
 func (o *Offer) Finish() {
-	_ = o.link.sendValue(kindDone, done{Revision: revision}) // the caller already has the list
+	_ = o.link.sendValue(kindDone, done{}) // the caller already has the list
 	o.link.close(nil)
 }
 

@@ -32,7 +32,7 @@ func PullFile(ctx context.Context, conn io.ReadWriteCloser, from string, o Optio
 		err = receiveOneFile(l, open)
 	}
 	if err == nil {
-		err = l.sendValue(kindDone, done{Revision: revision})
+		err = l.sendValue(kindDone, done{})
 	}
 	l.close(err)
 	return stop(err)
@@ -48,7 +48,7 @@ func pullOut(ctx context.Context, conn io.ReadWriteCloser, from string, o Option
 	_, stop := l.guard(ctx, o.Silence)
 	result, err := writeFiles(offer, o.Out)
 	if err == nil {
-		err = l.sendValue(kindDone, done{Revision: revision})
+		err = l.sendValue(kindDone, done{})
 	}
 	l.close(err)
 	return result, stop(err)

@@ -124,7 +124,7 @@ func (r *receiver) run(ctx context.Context) error {
 		err = r.finish(ctx)
 	}
 	if err == nil {
-		r.done = done{Path: []byte(r.target.path), Unread: r.unread, Revision: revision, Absent: r.absent, Growth: r.growth}
+		r.done = done{Path: []byte(r.target.path), Unread: r.unread, Absent: r.absent, Growth: r.growth}
 		if r.sync != nil {
 			r.done.Plan = &r.sync.plan.SyncPlan
 		}

@@ -103,7 +103,6 @@ type syncPlanner struct {
 func planSync(list []entry, old *volumeManifest, there map[string]manifest.Version, interrupted bool, how SyncOptions) (*syncPlanner, error) {
 	p := &syncPlanner{SyncOptions: how, old: old, there: there, local: make(map[string]*entry, len(list)), send: map[string]bool{}, linked: map[string]bool{}}
 	p.NoManifest, p.Interrupted = old == nil, interrupted
-	p.Loss = &SyncLoss{}
 	if old == nil {
 		p.old = &volumeManifest{}
 	}

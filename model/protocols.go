@@ -36,10 +36,6 @@ const (
 	ProtocolSetup = 8
 	// ProtocolVolumes mounts volumes.
 	ProtocolVolumes = 10
-	// ProtocolReceipts receives the downloads that the lease table records (Work.Receipt).
-	ProtocolReceipts = 13
-	// ProtocolPages lists and reads the results of many jobs without a copy (wire.PageOrder).
-	ProtocolPages = 13
 	// ProtocolParts tells a job with JobSpec.VRAMBytes which fraction of its GPU it can use.
 	ProtocolParts = 13
 )

@@ -43,8 +43,7 @@ type HostDrain struct {
 	Reason string `cbor:"3,keyasint"` // for display
 	// Watch changes nothing: the response has the remaining jobs while the host is drained.
 	Watch bool `cbor:"7,keyasint,omitempty"`
-	// Shutdown: the host is going down, and the drain ends with its next agent. It overrides Watch, which
-	// keeps earlier controllers from starting a drain that would stay.
+	// Shutdown: the host is going down, and the drain ends with its next agent.
 	Shutdown bool `cbor:"8,keyasint,omitempty"`
 	// By is the login name of the person who ran rcd agent drain, for the audit log. It is "" if
 	// unknown.

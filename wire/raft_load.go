@@ -45,8 +45,7 @@ type RejectedUser struct {
 	// of the token's SHA-256.
 	Name     string `json:"name"`
 	Rejected int    `json:"rejected_reads"`
-	// ReadMS is the time that the controller spent computing the user's reads. Controllers before
-	// 0.10 omit it.
+	// ReadMS is the time that the controller spent computing the user's reads.
 	ReadMS int64 `json:"read_ms,omitempty"`
 }
 

@@ -100,7 +100,7 @@ type JobResults struct {
 }
 
 // HostFiles is a host's answer about a job. The zero value means that a transfer job is needed:
-// for example, the job has not finished, its listing is too long, or the agent is too old.
+// for example, the job has not finished, or its listing is too long.
 type HostFiles struct {
 	// Listing is in the format of package resultlist. It is complete and has no failure.
 	Listing []byte `cbor:"1,keyasint,omitempty"`

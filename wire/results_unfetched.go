@@ -69,19 +69,16 @@ const (
 // UnfetchedHost says whether a host has listed all of its unfetched results.
 type UnfetchedHost struct {
 	Host string `json:"host"`
-	// State is "complete", "partial", "measuring", "too_old" or "host_away". Unless it is
+	// State is "complete", "partial", "measuring" or "host_away". Unless it is
 	// "complete", the host may have more results, and Message says why. If it is "measuring",
 	// repeat the request.
 	State   string `json:"state"`
 	Message string `json:"message,omitempty"`
 }
 
-// The values that UnfetchedHost.State has besides InventoryComplete, InventoryPartial and
-// InventoryHostAway.
-const (
-	InventoryMeasuring = "measuring"
-	InventoryTooOld    = "too_old"
-)
+// InventoryMeasuring is the value that UnfetchedHost.State has besides InventoryComplete,
+// InventoryPartial and InventoryHostAway.
+const InventoryMeasuring = "measuring"
 
 // UnfetchedDirectoryRequest names a directory from an UnfetchedList on its host.
 type UnfetchedDirectoryRequest struct {

@@ -115,8 +115,7 @@ func (s *server) recordReceipt(ctx context.Context, v *view, c *call, job *model
 		if !rank.State.Terminal() || there.Host == "" || digest == "" {
 			continue
 		}
-		recorded := in.Download != "" && rank.Work != nil && v.FeatureLevel() >= command.LevelReceipts
-		if recorded {
+		if in.Download != "" && rank.Work != nil && v.FeatureLevel() >= command.LevelReceipts {
 			record := &command.ResultsFetched{Job: rank.Number, Download: in.Download, Digest: digest}
 			if _, err := s.proposeBoth(ctx, c, command.Request{}, command.Request{}, record); err != nil {
 				return nil, err
@@ -124,11 +123,9 @@ func (s *server) recordReceipt(ctx context.Context, v *view, c *call, job *model
 			if err := s.markStoredIfFetched(ctx, rank.Number); err != nil {
 				return nil, err
 			}
-		}
-		if agent := v.Agent(there.Host); agent == nil || agent.Silent {
 			continue
 		}
-		if recorded && !v.hasProtocolBelow(there.Host, model.ProtocolReceipts) {
+		if agent := v.Agent(there.Host); agent == nil || agent.Silent {
 			continue
 		}
 		order := wire.FetchedOrder{Directory: rank.DirectoryNumber(there.Host), Owner: job.OwnerKey(), Digest: digest}

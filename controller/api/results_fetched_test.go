@@ -62,10 +62,6 @@ func TestOnlyAVerifiedDownloadIsRecorded(t *testing.T) {
 		want(`{"stored":"`+digest+`"}`, "", true)
 		n.refuses(command.NotJobOwner, "POST", path, clientToken, `{"submitter":"bob",`+verified[1:])
 		want(verified, digest, false)
-
-		c.protocol = wire.MinAgentProtocol
-		c.register()
-		want(verified, digest, true)
 	})
 }
 
@@ -94,10 +90,6 @@ func TestAPageRecordsOnlyTheOwnersReceiptsForTheSameJobs(t *testing.T) {
 			wantSame(t, c.job(number).Work.Receipt.Digest, want)
 		}
 
-		c.protocol = wire.MinAgentProtocol
-		c.register()
-		n.wants(200, "POST", path, clientToken, string(body))
-		wantSame(t, c.nodes["c1"].fetchedOrder.Load(), &wire.FetchedOrder{Directory: 3, Owner: c.job(3).OwnerKey(), Digest: request.Stored})
 		n.wants(400, "POST", path, clientToken, `{"receipts":[`+strings.Repeat("{},", wire.MaxFetchedPage)+`{}]}`)
 	})
 }

@@ -21,7 +21,7 @@ import (
 // pageHosts groups jobs by the host to ask. Jobs for which no host can be asked get an empty answer
 // or a refusal.
 func (v *view) pageHosts(jobs []*pageJob) map[string][]*pageJob {
-	byHost, servesPages := map[string][]*pageJob{}, map[string]bool{}
+	byHost := map[string][]*pageJob{}
 	for _, j := range jobs {
 		if !j.asksHost() {
 			continue
@@ -35,11 +35,8 @@ func (v *view) pageHosts(jobs []*pageJob) map[string][]*pageJob {
 			j.answer.Host.Refused = new(refused.body())
 			continue
 		}
-		if _, known := servesPages[host]; !known {
-			// At a lower feature level, only a copy job leaves an entry in the audit log.
-			servesPages[host] = v.FeatureLevel() >= command.LevelResultsRead && !v.hasProtocolBelow(host, model.ProtocolPages)
-		}
-		if servesPages[host] {
+		// At a lower feature level, only a copy job leaves an entry in the audit log.
+		if v.FeatureLevel() >= command.LevelResultsRead {
 			byHost[host] = append(byHost[host], j)
 		}
 	}

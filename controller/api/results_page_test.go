@@ -178,10 +178,6 @@ func TestAPageLeavesToACopyWhatAHostCannotAnswer(t *testing.T) {
 		wantSame(t, n.listed("rc_ann", "j-1"), []string{""})
 		c.nodes["c1"].detached.Store(false)
 
-		c.protocol = wire.MinAgentProtocol
-		c.register()
-		wantSame(t, n.listed("rc_ann", "j-1"), []string{""})
-
 		c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{
 			{Host: "box", Instance: "agent-1", SilenceMS: time.Hour.Milliseconds(), DetachedMS: time.Hour.Milliseconds()}}})
 		wantSame(t, n.listed("rc_ann", "j-1"), []string{"host: host_silent"})

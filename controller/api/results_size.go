@@ -55,7 +55,6 @@ func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.
 	if err == nil && size.State == wire.ResultsCounted && job.State.Terminal() && run.EndedAtMS != 0 && size.KeptMS != 0 {
 		size.Until = new(wireTime(v.TimeAfter(run.EndedAtMS, size.KeptMS)))
 	}
-	size.Protected = nil // a 0.10.0 agent also sends it for jobs whose results it does not protect
 	return size, err
 }
 

@@ -22,9 +22,6 @@ import (
 // Hosts keep unfetched results for longer than the job history may keep their jobs, and a restore
 // loses jobs too. The leader therefore asks the hosts, and uses the history only to add details.
 
-// protocolUnfetched is the first agent protocol whose hosts list their unfetched directories.
-const protocolUnfetched = 13
-
 func (s *server) unfetchedRoutes() []route {
 	return []route{{
 		pattern: "POST /v1/unfetched:list", role: model.RoleClient, write: change(s.listUnfetched), unlogged: true, class: bulk,
@@ -130,7 +127,7 @@ func (s *server) listUnfetched(ctx context.Context, c *call, in wire.UnfetchedRe
 			order.Directory = rank.DirectoryNumber(a.Host)
 		}
 		requests.Go(func() {
-			replies[i], errs[i] = s.unfetchedOnHost(ctx, v, a.Host, submitterOf(c.who, in.Submitter), order)
+			replies[i], errs[i] = s.unfetchedOnHost(ctx, a.Host, submitterOf(c.who, in.Submitter), order)
 		})
 	}
 	stop := progress.Busy(ctx, time.Minute) // or the client reports the controller as unresponsive
@@ -156,7 +153,7 @@ func (s *server) listUnfetched(ctx context.Context, c *call, in wire.UnfetchedRe
 		// list is not incomplete because of a host on which the job is not known to have run.
 		state := replies[i].State
 		unrelated := job != nil && rankOn[a.Host] == nil && in.Host == ""
-		if unrelated && (state == wire.InventoryHostAway || state == wire.InventoryTooOld) {
+		if unrelated && state == wire.InventoryHostAway {
 			continue
 		}
 		out.Hosts = append(out.Hosts, wire.UnfetchedHost{Host: a.Host, State: state, Message: unfetchedMessages[state]})
@@ -178,16 +175,12 @@ var unfetchedMessages = map[string]string{
 	wire.InventoryHostAway:  msgVolumesHostAway,
 	wire.InventoryMeasuring: "the host is still measuring its directories; try again in a minute",
 	wire.InventoryPartial:   fmt.Sprintf("only the %d largest directories are listed; delete some to see the others", wire.MaxHostUnfetched),
-	wire.InventoryTooOld:    "its rcd is too old to list unfetched results, and deletes them automatically; ask its operator to upgrade it",
 }
 
 // unfetchedOnHost asks a host for its unfetched directories. The reply is usable even if the error is
 // not nil: its state then says that the host is unreachable, or needs more time.
-func (s *server) unfetchedOnHost(ctx context.Context, v *view, host, caller string, order *wire.UnfetchedOrder) (wire.UnfetchedReply, error) {
+func (s *server) unfetchedOnHost(ctx context.Context, host, caller string, order *wire.UnfetchedOrder) (wire.UnfetchedReply, error) {
 	away := wire.UnfetchedReply{State: wire.InventoryHostAway}
-	if v.hasProtocolBelow(host, protocolUnfetched) {
-		return wire.UnfetchedReply{State: wire.InventoryTooOld}, nil
-	}
 	ctx, cancel := progress.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 	conn, err := s.backend.Attach(ctx, callerOnHost(host, caller), 0, wire.StreamOpen{Unfetched: order})

@@ -16,7 +16,6 @@ import (
 
 // The job of an unfetched directory may have no record. These routes therefore pass the caller's
 // owner key to the host, which compares it with the key that it has stored beside the directory.
-// A host that is too old for that rejects the unknown fields of these orders.
 
 // directoryAccess names a directory on a host, and the user who asks for it.
 type directoryAccess struct {

@@ -147,9 +147,6 @@ func TestLastCopiesAreListedEvenIfNoHostResponds(t *testing.T) {
 		n.wantUnfetched(clientToken, `{"submitter":"ann"}`, "")
 		n.wantUnfetched(adminToken, `{"user":"ann"}`, "j-1")
 
-		c.protocol = wire.MinAgentProtocol
-		c.register()
-		wantHost(wire.InventoryTooOld)
 		n.refuses(wire.CodeNotFound, "POST", listUnfetchedPath, "rc_ann", `{"host":"far"}`)
 	})
 }

@@ -360,7 +360,7 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		if a.Silent || version == "" || len(controllers) == 0 {
 			continue
 		}
-		if controllers[version] == nil || v.hasProtocolBelow(a.Host, wire.AgentProtocol) {
+		if controllers[version] == nil || v.hasOlderProtocol(a.Host) {
 			hosts = append(hosts, a.Host)
 		}
 	}
@@ -371,13 +371,13 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	return out
 }
 
-// hasProtocolBelow reports whether the agent of a host has an older protocol than least. Only that
+// hasOlderProtocol reports whether the agent of a host has an older protocol than this build. Only that
 // distinguishes builds from source, which have the same version if their commit is unknown.
-func (v *view) hasProtocolBelow(host string, least int) bool {
+func (v *view) hasOlderProtocol(host string) bool {
 	return slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool {
 		text, _ := d.Label(model.ProtocolLabel)
 		protocol, err := strconv.Atoi(text)
-		return !d.Absent && err == nil && protocol < least
+		return !d.Absent && err == nil && protocol < wire.AgentProtocol
 	})
 }
 

@@ -46,16 +46,10 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 // plan returns the optional bundles that must be evicted for a bundle to fit on a quorum. ok is
 // false if no quorum can free enough space.
 func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share int64) (victims []store.Key, ok bool) {
-	optional := keysOf(slices.DeleteFunc(needsOf(k.c.Table()), func(n need) bool { return !n.optional }))
 	var plans [][]store.Key
 	voters := k.c.Voters()
 	ask := func(ctx context.Context, m member) ([]store.Key, error) {
-		keys, err := m.plan(ctx, key, manifest, terms{share: share})
-		// A controller of version 0.10.0 also offers last copies.
-		if slices.ContainsFunc(keys, func(victim store.Key) bool { return !slices.Contains(optional, victim) }) {
-			return nil, store.ErrNoRoom
-		}
-		return keys, err
+		return m.plan(ctx, key, manifest, terms{share: share})
 	}
 	// Stop waiting for responses once a majority has accepted or failed, unless a controller would
 	// have to evict something. In that case, a slower controller may need fewer evictions.

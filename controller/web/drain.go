@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"time"
@@ -25,7 +24,7 @@ const (
 // expensive for the host's page.
 type drainPage struct {
 	Name     string
-	Plan     *wire.DrainPlan // nil if the controllers are too old to report it
+	Plan     *wire.DrainPlan
 	MayDrain bool
 	Volumes  drainedVolumeList // empty in a refresh, which keeps the list of the first load
 }
@@ -46,27 +45,13 @@ func (v *visit) confirmDrain() (any, error) {
 		return nil, &client.APIError{Status: http.StatusForbidden, Code: wire.CodeForbidden, Message: "Only an administrator can drain a host."}
 	}
 	var err error
-	if p.Plan, err = v.drainPlan(p.Name); err != nil {
+	if p.Plan, err = v.DrainPlan(v.ctx, p.Name); err != nil {
 		return nil, err
 	}
 	if !isRefresh(v.r) {
 		p.Volumes = v.listDrainedVolumes(p.Name)
 	}
 	return p, nil
-}
-
-// drainPlan returns the plan for a host, or nil if the host exists but the controllers are too
-// old to report plans.
-func (v *visit) drainPlan(host string) (*wire.DrainPlan, error) {
-	plan, err := v.DrainPlan(v.ctx, host)
-	if _, refused := errors.AsType[*client.APIError](err); !refused {
-		return plan, err
-	}
-	hosts, listErr := v.Hosts(v.ctx)
-	if !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host }) {
-		return nil, cmp.Or(listErr, err)
-	}
-	return nil, nil
 }
 
 // listDrainedVolumes asks a host for its volumes. It reports an error in the list, because the drain

@@ -53,10 +53,6 @@ func TestTheDrainFormSaysWhatHappensToEachJob(t *testing.T) {
 	b.shows("/hosts/none/drain", 404)
 }
 
-func TestTheDrainFormWorksWithControllersThatHaveNoPlans(t *testing.T) {
-	open(t, &fakeAPI{bodies: busyNode()}, false).shows("/hosts/node/drain", 200, "cannot list the affected jobs", "!No jobs are running", `action="/hosts/node/drain"`)
-}
-
 func TestPagesShowTheDeadlineOfADrain(t *testing.T) {
 	drain := &wire.Drain{Since: now, By: "dana", Reason: "new fans", Deadline: at(20 * time.Minute)}
 	effect := model.DrainEffect{When: model.StopsAtDeadline, Then: model.DrainEnds}

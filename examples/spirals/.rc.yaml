@@ -3,7 +3,7 @@ defaults:
   sync: .                                 # start in a copy of this directory
   setup: pip install -r requirements.txt  # once on each host, and again when that file changes
   fetch: true                             # bring the checkpoint and the plot back
-  mirror: true                            # the next job gets them too; needs rc 0.7
+  mirror: true                            # the next job gets them too
   interactive: true                       # colors, input() and breakpoint()
 profiles:
   # rc run --profile long python train.py --steps 10000000

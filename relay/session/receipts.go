@@ -28,9 +28,6 @@ func ReceiptsOf(view ReceiptTable, host string, after uint64) (receipts []wire.R
 // sendReceipts sends the receipts that this session has not sent yet. They need no acknowledgment,
 // because a message can be lost only with its session, and the next session repeats them all.
 func (s *controlSession) sendReceipts() error {
-	if s.hello.Protocol < model.ProtocolReceipts {
-		return nil
-	}
 	for {
 		receipts := s.hub.backend.Receipts(s.hello.Host, s.lastSerial)
 		if len(receipts) == 0 {

@@ -113,9 +113,9 @@ defaults:
 ` + why + `  sync: ` + setup.Sync + `
   # Download the files that the job creates or changes.
   fetch: true
-  # Run at the local path, with results from earlier jobs. Requires rc 0.7.
+  # Run at the local path, with results from earlier jobs.
   mirror: true
-  # Let jobs write to ../data and ~/data (kept on the host). Requires rc 0.8.
+  # Let jobs write to ../data and ~/data (kept on the host).
   mirror-home: true
   # Connect your terminal to the job, for colors, input() and breakpoint().
   interactive: true
@@ -123,7 +123,7 @@ defaults:
 ` + setupKey(setup) + volumeKey, nil
 }
 
-const localPackagesKey = `  # Use the package versions of your local environment. Requires rc 0.10.
+const localPackagesKey = `  # Use the package versions of your local environment.
   local-packages: true
 `
 

@@ -96,7 +96,7 @@ func (r jobRef) members(ctx context.Context, api *client.Client) (*wire.ArrayMem
 	} else if err != nil {
 		return nil, err
 	}
-	if r.tasks != nil { // the request may have had no filter, and an older controller ignores it
+	if r.tasks != nil { // the request may have had no filter
 		list.Members = slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !r.tasks.Has(list.Array.TaskOf(&m)) })
 	}
 	if len(list.Members) == 0 {

@@ -161,7 +161,7 @@ func (a *adder) explainLocation(ctx context.Context) {
 		a.Note(suggest.Textf("changed the mode from %s to %s; jobs that were already submitted keep the old one", volumeentry.ModeName(old.Mode), volumeentry.ModeName(a.entry.Mode)))
 	}
 	if a.Convert && a.inFile != nil && !volumeentry.IsDeclaration(*a.inFile) {
-		a.Note(suggest.Text("the volume now belongs to this checkout. Other checkouts that get this change need rc 0.9 or later, and rc volume add"))
+		a.Note(suggest.Text("the volume now belongs to this checkout. Other checkouts that get this change need rc volume add"))
 	}
 	if a.declared && a.Dir != "" && a.inFile == nil {
 		a.Note(suggest.Text("only this checkout uses that directory").
@@ -182,7 +182,7 @@ func (a *adder) explainLocation(ctx context.Context) {
 	}
 	for _, host := range left {
 		if a.isManaged() && old.Dir == a.dir {
-			a.Warn(suggest.Textf("unlike rc volume move, this command does not retire the copy on %s, so jobs from your other machines or from rc 0.8 can still use it",
+			a.Warn(suggest.Textf("unlike rc volume move, this command does not retire the copy on %s, so jobs from your other machines can still use it",
 				host).
 				With(suggest.Sequence("Delete the old copy", a.volumeCommand("clear", a.entry.Path, "--on", host))))
 		}

@@ -38,8 +38,8 @@ type Batch struct {
 	Terminal bool `json:"terminal,omitempty"`
 	// ExportNone: --export has not included ALL, so by default srun passes on only the variables of Env.
 	ExportNone bool `json:"export_none,omitempty"`
-	// Umask repeats model.JobSpec.Umask, which a job lacks on a host of 0.10.0, or if it was submitted
-	// below feature level 11. It applies only in the account named User. nil: the system has none.
+	// Umask repeats model.JobSpec.Umask, which a job lacks if it was submitted below feature
+	// level 11. It applies only in the account named User. nil: the system has none.
 	Umask *int `json:"umask,omitempty"`
 
 	Name      string `json:"name"` // as given, also if rc has shortened it
