@@ -157,18 +157,14 @@ func mirrorCommand(args []string) int {
 
 func distantCommand(args []string) int {
 	o := links.DistantOptions{Runs: 3}
-	flags := newFlags("distant", "Measure a laptop 60 ms from the cluster, beside rsync and version 0.9.0. It needs root, git, iproute2, rsync and sshd.", &o.Programs)
-	flags.Func("against", "compare with the rc and rcd in this `directory`, instead of building version 0.9.0", func(dir string) (err error) {
-		o.Against, err = filepath.Abs(dir)
-		return err
-	})
+	flags := newFlags("distant", "Measure a laptop 60 ms from the cluster, beside rsync. It needs root, git, iproute2, rsync and sshd.", &o.Programs)
 	flags.BoolVar(&o.Small, "small", false, "use small sizes, only to see that the rows work")
 	flags.Func("runs", "`number` of runs for each row and tool; the row large runs once (default 3)", atLeastOne(&o.Runs))
 	flags.Func("only", "measure only these `rows`, separated by commas: "+strings.Join(links.DistantRows(), ", "), func(text string) error {
 		o.Rows = strings.Split(text, ",")
 		return links.CheckDistantRows(o.Rows)
 	})
-	return executeAgainst(flags, args, &o.Programs, links.DistantBaseline, func(ctx context.Context) error {
+	return execute(flags, args, &o.Programs, func(ctx context.Context) error {
 		return links.RunDistant(ctx, o, os.Stdout, os.Stderr)
 	})
 }
@@ -205,24 +201,13 @@ func interruptible() (context.Context, context.CancelFunc) {
 
 // execute parses the flags, runs a measurement until it ends or is interrupted, and returns the exit code.
 func execute(flags *flag.FlagSet, args []string, programs *string, measure func(context.Context) error) int {
-	return executeAgainst(flags, args, programs, "", measure)
-}
-
-// executeAgainst is like execute, but also builds commit as a baseline to compare against. It skips
-// that build if commit is empty or the user has passed -against.
-func executeAgainst(flags *flag.FlagSet, args []string, programs *string, commit string, measure func(context.Context) error) int {
 	if err := flags.Parse(args); err != nil || flags.NArg() > 0 {
 		flags.Usage()
 		return 2
 	}
-	flags.Visit(func(f *flag.Flag) {
-		if f.Name == "against" {
-			commit = ""
-		}
-	})
 	ctx, stop := interruptible()
 	defer stop()
-	code, err := inSandbox(ctx, append([]string{flags.Name()}, args...), programs, commit, measure)
+	code, err := inSandbox(ctx, append([]string{flags.Name()}, args...), programs, measure)
 	switch {
 	case ctx.Err() != nil:
 		return exitInterrupted
@@ -234,9 +219,8 @@ func executeAgainst(flags *flag.FlagSet, args []string, programs *string, commit
 }
 
 // inSandbox builds the programs unless -programs is set, and runs the benchmark in new namespaces
-// if it can create them. If commit is not empty, inSandbox also builds that commit and passes the
-// resulting directory as -against.
-func inSandbox(ctx context.Context, args []string, programs *string, commit string, measure func(context.Context) error) (code int, err error) {
+// if it can create them.
+func inSandbox(ctx context.Context, args []string, programs *string, measure func(context.Context) error) (code int, err error) {
 	if sandbox.Isolated() {
 		return 0, measure(ctx)
 	}
@@ -251,14 +235,6 @@ func inSandbox(ctx context.Context, args []string, programs *string, commit stri
 		if err := build(ctx, *programs); err != nil {
 			return 0, err
 		}
-	}
-	if commit != "" {
-		fmt.Fprintln(os.Stderr, "building commit", commit)
-		against := filepath.Join(dir, "against")
-		if err := build(ctx, against, commit); err != nil {
-			return 0, err
-		}
-		args = append(args, "-against", against)
 	}
 	if *programs, err = filepath.Abs(*programs); err != nil {
 		return 0, err
@@ -278,14 +254,14 @@ func inSandbox(ctx context.Context, args []string, programs *string, commit stri
 	return code, err
 }
 
-// build compiles the programs into dir, from the working tree or from commit if one is given. rc
-// and rcd are built with scripts/build, so they match the binaries that users run.
-func build(ctx context.Context, dir string, commit ...string) error {
+// build compiles the programs into dir. rc and rcd are built with scripts/build, so they
+// match the binaries that users run.
+func build(ctx context.Context, dir string) error {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "rcd").Output()
 	if err != nil {
 		return fmt.Errorf("find the repository: %w; run the command in a clone, or use -programs", err)
 	}
-	script := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "build-bench"), append([]string{dir}, commit...)...)
+	script := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "build-bench"), dir)
 	script.Env = append(os.Environ(), "GOTMPDIR="+filepath.Dir(dir))
 	script.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	script.Cancel = func() error { return syscall.Kill(-script.Process.Pid, syscall.SIGKILL) } // with its compilers

@@ -39,7 +39,6 @@ type cluster struct {
 	site     *sandbox.Site
 	programs string
 	voters   []string // the controllers that run
-	port     int      // the port on which the controllers listen
 	agents   []string // the hosts that run
 	gpus     int      // GPUs per host
 	servers  map[string]*sandbox.Server
@@ -48,12 +47,12 @@ type cluster struct {
 // newCluster describes a cluster of three hosts with one device each.
 func newCluster(site *sandbox.Site, programs string, voters int) cluster {
 	return cluster{
-		site: site, programs: programs, voters: controllers[:voters], port: 7400, agents: hosts, gpus: 1,
+		site: site, programs: programs, voters: controllers[:voters], agents: hosts, gpus: 1,
 		servers: map[string]*sandbox.Server{},
 	}
 }
 
-func (c *cluster) address(controller string) string { return fmt.Sprint(ipOf(controller), ":", c.port) }
+func (c *cluster) address(controller string) string { return ipOf(controller) + ":7400" }
 
 // start connects the machines, and starts their programs.
 func (c *cluster) start(ctx context.Context, mbit int) error {

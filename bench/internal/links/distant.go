@@ -20,9 +20,6 @@ import (
 	"rcd/internal/testing/sandbox"
 )
 
-// DistantBaseline is the commit of version 0.9.0, the baseline for RunDistant's goals.
-const DistantBaseline = "416bb32e"
-
 const (
 	roundTrip = 60 * time.Millisecond
 	// stagger is the delay between the starts of overlapping runs. It is longer than any tool needs
@@ -37,25 +34,24 @@ type tool int
 
 const (
 	thisBuild tool = iota
-	otherBuild
 	rsync
 )
 
-func (t tool) String() string { return [...]string{"rc", "other build", "rsync"}[t] }
+func (t tool) String() string { return [...]string{"rc", "rsync"}[t] }
 
 // DistantOptions configure RunDistant.
 type DistantOptions struct {
-	Programs, Against string   // directories of rc and rcd
-	Rows              []string // names from DistantRows; nil selects all
-	Runs              int      // for each row and tool
-	Small             bool     // use small sizes, only to check that the rows work
+	Programs string   // the directory of rc and rcd
+	Rows     []string // names from DistantRows; nil selects all
+	Runs     int      // for each row and tool
+	Small    bool     // use small sizes, only to check that the rows work
 }
 
 // distant is the state of RunDistant.
 type distant struct {
 	DistantOptions
 	progress io.Writer
-	builds   [2]cluster // by tool
+	cluster  cluster
 	site     *sandbox.Site
 	link     *wan
 	random   *rand.ChaCha8 // for file contents
@@ -82,7 +78,7 @@ func RunDistant(ctx context.Context, o DistantOptions, out, progress io.Writer) 
 		return err
 	}
 
-	table := [][]string{{"benchmark", "rc (s)", "other build (s)", "rsync (s)", "other build / rc", "rsync / rc"}}
+	table := [][]string{{"benchmark", "rc (s)", "rsync (s)", "rsync / rc"}}
 	var goals []string
 	var failures error
 	for _, r := range distantRows {
@@ -98,9 +94,9 @@ func RunDistant(ctx context.Context, o DistantOptions, out, progress io.Writer) 
 			continue
 		}
 		table = append(table, distantCells(r.title, medians))
-		if r.goal.atMost > 0 && !o.Small {
-			what := fmt.Sprintf("the time relative to %s in the row %s", r.goal.peer, r.key)
-			goals = append(goals, report.Goal(what, medians[thisBuild]/medians[r.goal.peer], r.goal.atMost))
+		if r.goal > 0 && !o.Small {
+			what := "the time relative to rsync in the row " + r.key
+			goals = append(goals, report.Goal(what, medians[thisBuild]/medians[rsync], r.goal))
 		}
 	}
 	note := fmt.Sprintf("Medians of %d runs, with a measured round trip of %.1f ms. A ratio above 1 favors rc.", o.Runs, measured)
@@ -112,48 +108,37 @@ func RunDistant(ctx context.Context, o DistantOptions, out, progress io.Writer) 
 }
 
 func distantCells(title string, medians []float64) []string {
-	cells := []string{title, "", "", "", "", ""}
-	times, ratios := cells[1:4], cells[4:]
-	for i, seconds := range medians {
-		times[i] = fmt.Sprintf("%.2f", seconds)
-		if i > 0 {
-			ratios[i-1] = fmt.Sprintf("%.2f", seconds/medians[thisBuild])
-		}
+	cells := []string{title, fmt.Sprintf("%.2f", medians[thisBuild]), "", ""}
+	if len(medians) > int(rsync) {
+		cells[2], cells[3] = fmt.Sprintf("%.2f", medians[rsync]), fmt.Sprintf("%.2f", medians[rsync]/medians[thisBuild])
 	}
 	return cells
 }
 
-// start starts the network, a cluster for each build, and sshd.
+// start starts the network, the cluster and sshd.
 func (d *distant) start(ctx context.Context) error {
-	for i, programs := range []string{d.Programs, d.Against} {
-		site, err := sandbox.NewSite("distant")
-		if err != nil {
-			return err
-		}
-		c := newCluster(site, programs, 3)
-		c.port, c.agents, c.gpus = c.port+100*i, hosts[i:i+1], d.Runs
-		d.builds[i] = c
-	}
-	first := &d.builds[thisBuild]
-	var err error
-	if d.link, err = startWAN(ctx, first, slices.Concat(first.voters, hosts)); err != nil {
+	site, err := sandbox.NewSite("distant")
+	if err != nil {
 		return err
 	}
-	for i := range d.builds {
-		c := &d.builds[i]
-		if err := c.startServers(ctx); err != nil {
-			return fmt.Errorf("start %s: %w\n%s", tool(i), err, c.site.Log())
-		}
-		// Most clients contact a follower first. Make the clients of both builds do so, regardless
-		// of which controller won the election.
-		followers, err := c.followers(ctx)
-		if err != nil {
-			return err
-		}
-		leader := c.voters[slices.IndexFunc(c.voters, func(id string) bool { return !slices.Contains(followers, id) })]
-		c.site.Env = append(c.site.Env, "RC="+filepath.Join(c.programs, "rc"),
-			"RC_CONTROLLER="+c.address(followers[0])+","+c.address(followers[1])+","+c.address(leader))
+	d.cluster = newCluster(site, d.Programs, 3)
+	c := &d.cluster
+	c.agents, c.gpus = []string{hosts[thisBuild]}, d.Runs
+	if d.link, err = startWAN(ctx, c, slices.Concat(c.voters, hosts)); err != nil {
+		return err
 	}
+	if err := c.startServers(ctx); err != nil {
+		return fmt.Errorf("start rc: %w\n%s", err, c.site.Log())
+	}
+	// Most clients contact a follower first. Make this one do so, regardless of which controller won
+	// the election.
+	followers, err := c.followers(ctx)
+	if err != nil {
+		return err
+	}
+	leader := c.voters[slices.IndexFunc(c.voters, func(id string) bool { return !slices.Contains(followers, id) })]
+	c.site.Env = append(c.site.Env, "RC="+filepath.Join(c.programs, "rc"),
+		"RC_CONTROLLER="+c.address(followers[0])+","+c.address(followers[1])+","+c.address(leader))
 	return d.startSSH(ctx)
 }
 
@@ -183,7 +168,7 @@ func (d *distant) startSSH(ctx context.Context) (err error) {
 }
 
 func (d *distant) close() (err error) {
-	for _, site := range []*sandbox.Site{d.site, d.builds[thisBuild].site, d.builds[otherBuild].site} {
+	for _, site := range []*sandbox.Site{d.site, d.cluster.site} {
 		if site != nil {
 			err = errors.Join(err, site.Close())
 		}
@@ -224,9 +209,9 @@ func (d *distant) measure(ctx context.Context, r distantRow) (medians []float64,
 	if err := errors.Join(d.writeFiles(data, r.files, r.fileBytes), d.link.set(ctx, conditions{})); err != nil {
 		return nil, err
 	}
-	sites := []*sandbox.Site{d.builds[thisBuild].site, d.builds[otherBuild].site, d.site}
+	sites := []*sandbox.Site{d.cluster.site, d.site}
 	var samplers []sampler
-	for i, prepare := range []preparation{r.rc, r.rc, r.rsync} {
+	for i, prepare := range []preparation{r.rc, r.rsync} {
 		if prepare == nil {
 			continue
 		}

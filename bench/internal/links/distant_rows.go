@@ -31,12 +31,6 @@ const (
 	overlapping      // runs mostly wait, so each starts shortly after the previous one
 )
 
-// distantGoal limits rc's time, as a multiple of a peer's time.
-type distantGoal struct {
-	peer   tool
-	atMost float64 // 0: no goal
-}
-
 type distantRow struct {
 	key, title       string
 	files, fileBytes int
@@ -44,26 +38,26 @@ type distantRow struct {
 	mbit             int
 	pace             pace
 	rc, rsync        preparation // rsync may be nil
-	goal             distantGoal
+	goal             float64     // limits rc's time, as a multiple of rsync's; 0: none
 }
 
 var distantRows = []distantRow{
 	{
 		key: "host", title: "64 MB from a host", files: 1, fileBytes: 64e6,
-		rc: (*laptop).fromHost, rsync: (*laptop).withRsync, goal: distantGoal{rsync, 1 / 1.5},
+		rc: (*laptop).fromHost, rsync: (*laptop).withRsync, goal: 1 / 1.5,
 	},
 	{
 		key: "volume", title: "64 MB from a volume", files: 1, fileBytes: 64e6,
-		rc: (*laptop).fromVolume, rsync: (*laptop).withRsync, goal: distantGoal{rsync, 1 / 1.5},
+		rc: (*laptop).fromVolume, rsync: (*laptop).withRsync, goal: 1 / 1.5,
 	},
 	{
 		key: "files", title: "1,600 stored files of 20 kB", files: 1600, fileBytes: 20e3,
-		rc: (*laptop).fromControllers, rsync: (*laptop).withRsync, goal: distantGoal{otherBuild, 0.5},
+		rc: (*laptop).fromControllers, rsync: (*laptop).withRsync,
 	},
 	{key: "stored", title: "One stored file of 64 MB", files: 1, fileBytes: 64e6, rc: (*laptop).fromControllers},
 	{
 		key: "end", title: "From the end of a one-minute job to its results", files: 3, fileBytes: 20e3, pace: overlapping,
-		rc: (*laptop).afterJob, rsync: (*laptop).afterSSH, goal: distantGoal{otherBuild, 0.6},
+		rc: (*laptop).afterJob, rsync: (*laptop).afterSSH,
 	},
 	{key: "large", title: "1 GB from a host, one run", files: 1, fileBytes: 1e9, pace: once, rc: (*laptop).fromHost, rsync: (*laptop).withRsync},
 	// At this loss rate and round trip, one CUBIC connection carries only about 0.3 MB/s.
@@ -129,7 +123,7 @@ func (l *laptop) verify(ctx context.Context, got string) error {
 // path got. download fails unless all data crossed the link and came from the expected source: the
 // host if fromHost is set, and otherwise the controllers.
 func (l *laptop) download(ctx context.Context, dir, script, got string, fromHost bool) (time.Duration, error) {
-	network := &l.builds[thisBuild]
+	network := &l.cluster
 	before, beforeErr := network.traffic()
 	_, took, err := l.sh(ctx, dir, script)
 	after, afterErr := network.traffic()
@@ -214,7 +208,7 @@ func (l *laptop) fromControllers(ctx context.Context) (sampler, error) {
 		return nil
 	})
 	// The last controller may still be receiving its copy.
-	return l.downloads(`"$RC" fetch `+id, id+"/out", false), errors.Join(err, l.builds[thisBuild].awaitIdle(ctx))
+	return l.downloads(`"$RC" fetch `+id, id+"/out", false), errors.Join(err, l.cluster.awaitIdle(ctx))
 }
 
 // jobSeconds is the duration of the job in the row "end".
