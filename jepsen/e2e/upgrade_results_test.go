@@ -9,7 +9,6 @@ import (
 	"testing"
 )
 
-// The previous release has no pages of results, so each member needs requests and jobs of its own.
 func TestASweepIsFetchedAndDeletedDuringAnUpgrade(t *testing.T) {
 	withPrevious(t, func(t *testing.T, old Binaries) {
 		c := Start(t, old, Options{Controllers: 1, Devices: 1})

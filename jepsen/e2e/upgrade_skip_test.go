@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -19,14 +21,38 @@ func unsupportedReleases(t *testing.T) []string {
 	return commits
 }
 
-func TestJobsSurviveSkippingARelease(t *testing.T) {
-	commits := unsupportedReleases(t)
-	withCommits(t, skipReleases, commits[len(commits)-1])
+func TestJobsSurviveSkippingReleases(t *testing.T) {
+	withCommits(t, skipReleases, unsupportedReleases(t)...)
 }
 
-func TestJobsSurviveSkippingFromOlderReleases(t *testing.T) {
+func TestTheNewestUnsupportedControllerIsRefusedAndChangesNothing(t *testing.T) {
 	commits := unsupportedReleases(t)
-	withCommits(t, skipReleases, commits[:len(commits)-1]...)
+	withCommits(t, func(t *testing.T, old Binaries) {
+		c := Start(t, old, Options{Controllers: 1, Devices: 2})
+		running := c.submit("run", "--detach", "-d", "box:gpu0", "--", "sleep", "600")
+		c.waitJob(running, "running")
+		upgraded := *c
+		upgraded.bin = bin
+		for _, args := range [][]string{{"run", "--detach", "-d", "box:gpu1", "--", "true"}, {"kill", running}, {"drain", "box", "--detach"}, {"jobs"}} {
+			if _, stderr, code := upgraded.exitOf("", args...); code != 69 || !strings.Contains(stderr, "is older than") {
+				t.Errorf("rc %q: exit code %d, want a refusal\n%s", args, code, stderr)
+			}
+		}
+		upgraded.MustRC("raft", "snapshot", "save", filepath.Join(c.Dir, "before-upgrade.backup"))
+		if next := c.submit("run", "--detach", "-d", "box:gpu1", "--", "true"); next != "j-2" {
+			t.Errorf("the next job is %s, want j-2", next)
+		}
+		c.waitJob("j-2", "succeeded")
+
+		c.Agent.End(syscall.SIGTERM)
+		c.Agent.argv[0] = bin.RCD
+		c.Agent.Start(t)
+		polling.True(t, "the agent's refusal", func() bool {
+			log, err := os.ReadFile(c.Agent.logPath)
+			return err == nil && strings.Contains(string(log), "a controller that is too old")
+		})
+		c.waitJob(running, "running")
+	}, commits[len(commits)-1])
 }
 
 // skipReleases follows "Skip a release" in docs/operate/maintenance.md. One job keeps running under
