@@ -34,7 +34,7 @@ func on(machine string, argv ...string) []string {
 	return append([]string{"nsenter", "--net=/run/netns/" + machine}, argv...)
 }
 
-// cluster is a set of controllers and hosts. Clusters with different ports can share machines.
+// cluster is a set of controllers and hosts.
 type cluster struct {
 	site     *sandbox.Site
 	programs string
