@@ -13,7 +13,7 @@ import (
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
 		reflect.TypeFor[StreamOpen]():      21,
-		reflect.TypeFor[FetchedOrder]():    4,
+		reflect.TypeFor[FetchedOrder]():    3,
 		reflect.TypeFor[ServedRead]():      8,
 		reflect.TypeFor[model.LayerPart](): 8,
 		reflect.TypeFor[DeleteOrder]():     6,

@@ -11,6 +11,7 @@ import (
 
 func TestTheDrainFormNamesTheVolumesOfTheHost(t *testing.T) {
 	api := &fakeAPI{bodies: busyNode()}
+	api.bodies["/v1/hosts/node/drain"] = wire.DrainPlan{}
 	api.bodies["/v1/volumes:list"] = wire.VolumeInventory{Hosts: []wire.HostVolumes{{
 		Host: "node", State: wire.InventoryPartial, Message: "a home is unreadable",
 		Volumes:  []wire.StoredVolume{{Owner: "ann", Dir: "rc-volumes/ann/yolo/runs", Size: &wire.VolumeSize{Bytes: 900}}},

@@ -124,14 +124,15 @@ func lab(hosts, devices, jobs int) map[string]any {
 		Reasons: []wire.WaitReason{{Code: wire.WaitDeviceBusy, Message: "all 2 GPUs are busy"}}, ExpectedStart: wire.ExpectedStart{Latest: at(time.Hour), After: "j-1"},
 	}}
 	return map[string]any{
-		"/v1/whoami":   wire.Whoami{Role: "admin", Name: "ann"},
-		"/v1/timeline": timeline,
-		"/v1/devices":  views,
-		"/v1/hosts":    machines,
-		"/v1/queue":    wire.Queue{Total: 1, Jobs: []wire.JobView{waiting}},
-		"/v1/jobs":     wire.JobList{Jobs: []wire.Job{queued, job}},
-		"/v1/jobs/j-1": wire.JobView{Job: job},
-		"/v1/jobs/j-2": waiting,
+		"/v1/whoami":           wire.Whoami{Role: "admin", Name: "ann"},
+		"/v1/timeline":         timeline,
+		"/v1/devices":          views,
+		"/v1/hosts":            machines,
+		"/v1/hosts/box0/drain": wire.DrainPlan{},
+		"/v1/queue":            wire.Queue{Total: 1, Jobs: []wire.JobView{waiting}},
+		"/v1/jobs":             wire.JobList{Jobs: []wire.Job{queued, job}},
+		"/v1/jobs/j-1":         wire.JobView{Job: job},
+		"/v1/jobs/j-2":         waiting,
 		"/v1/status": wire.Status{
 			Health: wire.Degraded, Node: "c1", Leader: "c1", Controllers: wire.Quorum{Voters: 3, Reachable: 3, Needed: 2}, Queued: 1,
 			Devices:  wire.DeviceCounts{Total: hosts * devices, Busy: hosts * devices},
