@@ -136,8 +136,8 @@ func awaitSlot(hello *tls.ClientHelloInfo, kind Type) error {
 		err = errHungUp
 	}
 	if err != nil {
-		// Close the connection before crypto/tls sends an alert. An agent of 0.10.0 would take the
-		// alert to mean that this controller does not support Watch connections.
+		// Close the connection before crypto/tls sends an alert. An agent would take the alert to
+		// mean that this port does not accept agents.
 		_ = c.Close()
 		return err
 	}

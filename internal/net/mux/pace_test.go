@@ -128,8 +128,7 @@ func TestAStalledPeerHoldsNoSlot(t *testing.T) {
 	})
 }
 
-// After a TLS alert, an agent would assume that the controller is too old for Watch connections,
-// and would not try again for a minute.
+// After a TLS alert, an agent would report that the port does not accept agents.
 func TestAHandshakeThatWaitsForTooLongEndsWithoutAnAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limiter := oneSlot()
