@@ -89,15 +89,18 @@ func (w *writer) leaveCheckout() {
 }
 
 // missSync syncs the volume "data" while the host "spare" is down, so that the copy there becomes
-// outdated. It takes about five minutes, because rc waits for that host.
+// outdated.
 func (w *writer) missSync() {
 	w.stop("spare", syscall.SIGTERM)
+	w.admin("settings", "unknown_silence_ms", "10s") // or rc waits five minutes for that host
 	w.write(checkoutProject.path("data/added"), "first\n")
 	out, _ := w.commandIn(checkoutProject, w.bin.RC, "volume", "sync", "data", "--yes").CombinedOutput()
 	if !strings.Contains(string(out), "could not reach spare") {
 		w.t.Fatalf("the sync has not missed spare:\n%s", out)
 	}
+	w.admin("settings", "unknown_silence_ms", "1h")
 	w.startAgent("spare", spareDevices)
+	w.waitReady("spare")
 	w.waitJob(w.submit("run", "-d", "spare:gpu0", "--", "sh", "-c", ":"), "succeeded")
 }
 

@@ -27,6 +27,7 @@
 //     (mirror_test.go).
 //   - Level 9: the volume records and fetch records on the user's machine (checkout_test.go).
 //   - Level 10: fetch records inside a checkout, and a downloaded checkpoint (checkpoint_test.go).
+//   - Level 11: divided GPUs, revoked names and unfetched results (separation_test.go).
 //
 // relocate_test.go adapts all records to the path at which a test has unpacked them.
 package stored

@@ -54,6 +54,7 @@ type shown struct {
 	Mirrors    []mirrored   `json:"mirrors,omitempty"`    // from feature level 7 on
 	Volumes    *volumes     `json:"volumes,omitempty"`    // from feature level 8 on
 	Checkout   *checkout    `json:"checkout,omitempty"`   // from feature level 9 on
+	InParts    []string     `json:"in_parts,omitempty"`   // job IDs, from feature level 11 on
 }
 
 // These match a job's setup script in a response, and in the JSON form of a log entry's summary.

@@ -224,14 +224,19 @@ func (s *site) createToken(role, name string, flags ...string) credential {
 	return decode[credential](s.t, s.admin(append([]string{"token", "create", "--role", role, "--name", name, "-o", "json"}, flags...)...))
 }
 
-// addHost joins a new host, and returns when its device gpu0 is ready.
+// addHost joins a new host, and returns when its device gpu0, or a part of it, is ready.
 func (s *site) addHost(host, devices string) {
 	s.t.Helper()
 	s.rcd("join", s.createToken("agent", host).JoinCode, "--data", s.path(host))
 	s.startAgent(host, devices)
+	s.waitReady(host)
+}
+
+func (s *site) waitReady(host string) {
+	s.t.Helper()
 	poll.True(s.t, "the registration of "+host, func() bool {
 		return slices.ContainsFunc(read[[]wire.DeviceView](s, "/v1/devices"), func(d wire.DeviceView) bool {
-			return d.Device.ID == host+":gpu0" && d.Device.State == "ready"
+			return strings.HasPrefix(d.Device.ID, host+":gpu0") && d.Device.State == "ready"
 		})
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rcd/agent/state"
+	"rcd/fsm/command"
 	"rcd/internal/testing/base"
 	"rcd/internal/testing/exe"
 	"rcd/internal/version"
@@ -127,7 +128,9 @@ func open(t *testing.T, bin e2e.Binaries, commit string) *opened {
 		o.old.API[allJobs] = list
 		delete(o.old.API, fewerJobs)
 	}
-	o.old.makePrivate()
+	if o.oldLevel() < command.LevelUmask { // output became private at the same level
+		o.old.makePrivate()
+	}
 	o.token = o.old.AdminToken
 	return o
 }
@@ -174,6 +177,7 @@ func (o *opened) testControllers() {
 		o.expectTeams()
 	}
 	o.expectJournal()
+	o.expectSeparation()
 	for id, old := range o.old.Webhooks {
 		poll.True(o.t, "the webhook "+id, func() bool { return o.webhooks.received()[id] != "" })
 		if len(o.old.Pipelines) > 0 && len(o.old.Projects) == 0 { // at feature levels 4 and 5, the kept jobs have results, which the old advice has dropped
@@ -305,6 +309,7 @@ func (o *opened) testAgent() {
 		}
 	}
 	o.compareOutput()
+	o.expectUnfetched()
 	o.ann("cp", jobs.Synced+":result", "result")
 	if text, err := os.ReadFile(o.path("result")); string(text) != "uploaded and changed\n" {
 		o.t.Errorf("the file of %s contains %q: %v", jobs.Synced, text, err)

@@ -59,6 +59,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leaveCheckpoint()
 	w.leaveCheckout()
 	w.leaveIssuer(provider, "snapshot")
+	w.leaveParts("snapshot")
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
 	w.fillLog("a snapshot", 8200, func() bool { return w.status().LastSnapshot > 0 })
@@ -72,6 +73,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leaveMirror("log", largeFormat)
 	w.leaveVolumeArray()
 	w.leaveIssuer(provider, "log")
+	w.leaveParts("log")
 	w.admin("drain", "spare", "--reason", "new disks", "--deadline", "2h", "--detach")
 	w.leaveUnfinished("log", "box:gpu7", "box:gpu8")
 	w.leaveWork()
@@ -132,10 +134,7 @@ func (w *writer) found() {
 	w.admin("settings", "finished_age_ms", "3650d")
 
 	for _, host := range []string{agentDir, "spare"} {
-		w.write("etc/"+host+"/host.md", "Data sets are in /data.\n")
-		w.write("etc/"+host+"/host.d/gpu0.md", "This one is for short jobs.\n")
-		must(w.t, os.Mkdir(w.path("etc", host, "probe.d"), 0o700))
-		must(w.t, exe.Write(w.path("etc", host, "probe.d", "site"), "#!/bin/sh\necho '{\"kernel\": \"6.1.0\", \"gpu0.slot\": 3}'\n"))
+		w.describeHost(host)
 	}
 	devices := boxDevices
 	if w.supports(command.LevelRequeue) {
@@ -151,6 +150,14 @@ func (w *writer) found() {
 	w.ann("login", w.createToken("client", "ann").JoinCode, "--name", "lab")
 }
 
+// describeHost writes the notes of a host, and a probe that hides the kernel of this machine.
+func (w *writer) describeHost(host string) {
+	w.write("etc/"+host+"/host.md", "Data sets are in /data.\n")
+	w.write("etc/"+host+"/host.d/gpu0.md", "This one is for short jobs.\n")
+	must(w.t, os.Mkdir(w.path("etc", host, "probe.d"), 0o700))
+	must(w.t, exe.Write(w.path("etc", host, "probe.d", "site"), "#!/bin/sh\necho '{\"kernel\": \"6.1.0\", \"gpu0.slot\": 3}'\n"))
+}
+
 // configure changes settings, quotas and tokens. Like endJobs, it runs before the snapshot and after it.
 func (w *writer) configure(duration string) {
 	w.admin("settings", "aging_ms", duration)
@@ -158,7 +165,11 @@ func (w *writer) configure(duration string) {
 	w.admin("quota", "set", "user-"+duration, "--devices", "2")
 	w.createToken("viewer", "monitor-"+duration, "--secret", "--ttl", duration)
 	w.createToken("client", "invited-"+duration, "--ttl", duration)
-	w.createToken("client", "revoked", "--secret")
+	flags := []string{"--secret"}
+	if w.supports(command.LevelRevokedNames) {
+		flags = append(flags, "--same-user")
+	}
+	w.createToken("client", "revoked", flags...)
 	w.admin("token", "revoke", "revoked")
 }
 
