@@ -113,7 +113,7 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 			t.add(files.File{JobID: f.id, Path: dir, Mode: fs.ModeDir | 0o755}, true)
 		}
 		_, target, _ := strings.Cut(r.wrote[name], "->")
-		t.add(files.File{JobID: f.id, Path: name, Bytes: int64(len(r.wrote[name])), Modified: r.job.SubmittedAt, Target: target}, true)
+		t.add(files.File{JobID: f.id, Path: name, Mode: 0o644, Bytes: int64(len(r.wrote[name])), Modified: r.job.SubmittedAt, Target: target}, true)
 	}
 	t.to = newDestination(r.t.Context(), root, f.ledger)
 	t.to.Submit, t.to.sent = f.id, func() *resultfs.Results { return nil }
