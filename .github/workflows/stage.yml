@@ -31,6 +31,8 @@ jobs:
           go-version: "1.27" # as GO_VERSION in ci.yml
           check-latest: true
           cache: false # root has its own caches
+      - name: Allow user namespaces, which the quick tier uses without root
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - name: Run .ci/run as root
         env:
           STAGE: ${{ inputs.stage }}
