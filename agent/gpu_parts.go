@@ -2,14 +2,14 @@ package agent
 
 import (
 	"fmt"
+	"maps"
 	"math"
-	"slices"
 	"strconv"
-	"strings"
 
 	"rcd/agent/gpu"
 	"rcd/agent/shim"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/torchalloc"
 	"rcd/model"
 )
 
@@ -90,10 +90,12 @@ func (a *agent) addMemoryVariables(j *job, spec *shim.Spec) {
 		set(shim.JAXFractionEnv, fraction)
 	}
 
-	// PyTorch reads only one of its three variables. Before 2.10, it fails on this option in the other two.
-	const torchEnv, option = "PYTORCH_ALLOC_CONF", "per_process_memory_fraction:"
-	if !isOwn("PYTORCH_CUDA_ALLOC_CONF") && !isOwn("PYTORCH_HIP_ALLOC_CONF") {
-		others := slices.DeleteFunc(strings.Split(spec.Env[torchEnv], ","), func(o string) bool { return o == "" || strings.HasPrefix(o, option) })
-		set(torchEnv, strings.Join(append(others, option+fraction), ","))
+	// These two replace the job's own values, which they contain.
+	torchalloc.Cap(spec.Env, isOwn, fraction)
+	maps.DeleteFunc(defaults, func(name, _ string) bool { _, set := spec.Env[name]; return !set })
+	for _, name := range []string{torchalloc.Env, torchalloc.MovedEnv} {
+		if value, set := spec.Env[name]; set {
+			defaults[name], spec.Derived = value, append(spec.Derived, name)
+		}
 	}
 }

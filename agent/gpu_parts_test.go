@@ -311,6 +311,7 @@ func TestTheAgentWarnsThatVerifyScriptsSkipParts(t *testing.T) {
 func TestFrameworksLearnTheSizeOfAPart(t *testing.T) {
 	t.Parallel()
 	const torch, jax, newJAX, tf = "PYTORCH_ALLOC_CONF", "XLA_PYTHON_CLIENT_MEM_FRACTION", "XLA_CLIENT_MEM_FRACTION", "TF_FORCE_GPU_ALLOW_GROWTH"
+	const torchCap = "per_process_memory_fraction:0.233"
 	type env = map[string]string
 	h := newDividedHost(t)
 	for i, c := range []struct {
@@ -318,9 +319,9 @@ func TestFrameworksLearnTheSizeOfAPart(t *testing.T) {
 		vram      int64
 		own, want env
 	}{
-		{"gpu0-1of4", 0, nil, env{gpuFractionEnv: "0.233", torch: "per_process_memory_fraction:0.233", jax: "0.233", tf: "true"}},
-		{"gpu0-2of4", 1 << 30, env{torch: "", newJAX: "0.1", tf: "false"}, env{gpuFractionEnv: "0.233", torch: "", newJAX: "0.1", tf: "false"}},
-		{"gpu0-3of4", 1 << 30, env{"PYTORCH_HIP_ALLOC_CONF": "x", jax: "0.1"}, env{gpuFractionEnv: "0.233", jax: "0.1", tf: "true"}},
+		{"gpu0-1of4", 0, nil, env{gpuFractionEnv: "0.233", torch: torchCap, jax: "0.233", tf: "true"}},
+		{"gpu0-2of4", 1 << 30, env{newJAX: "0.1", tf: "false"}, env{gpuFractionEnv: "0.233", torch: torchCap, newJAX: "0.1", tf: "false"}},
+		{"gpu0-3of4", 1 << 30, env{"PYTORCH_HIP_ALLOC_CONF": "x", jax: "0.1"}, env{gpuFractionEnv: "0.233", torch: "x," + torchCap, jax: "0.1", tf: "true"}},
 		{"gpu1", 1 << 30, nil, env{gpuFractionEnv: "0.9"}},
 		{"sim", 0, nil, env{}},
 	} {
@@ -341,6 +342,26 @@ func TestFrameworksLearnTheSizeOfAPart(t *testing.T) {
 			if _, own := c.own[name]; own == defaults.Has(name, value) {
 				t.Errorf("%s with %v: sbatch must pass on %s only if it is the job's own", c.device, c.own, name)
 			}
+		}
+	}
+}
+
+func TestEachPyTorchReadsTheOptionsOfAJobOnAPart(t *testing.T) {
+	t.Parallel()
+	h := newDividedHost(t)
+	for i, c := range []struct{ version, want string }{{"2.10.0", "unset"}, {"2.9.1", "expandable_segments:True"}} {
+		venv := t.TempDir()
+		if err := os.MkdirAll(filepath.Join(venv, "lib/python3.12/site-packages/torch-"+c.version+".dist-info"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		n := uint64(i + 1)
+		o := order(wire.OrderStart, n, n, "/bin/sh", "-c", `echo "${PYTORCH_CUDA_ALLOC_CONF-unset} $PYTORCH_ALLOC_CONF" >`+venv+"/seen")
+		o.Start.Env = map[string]string{"PYTORCH_CUDA_ALLOC_CONF": "expandable_segments:True", "PATH": venv + "/bin:/usr/bin:/bin"}
+		h.startOn(fmt.Sprintf("gpu0-%dof4", n), o)
+		h.awaitOutcome(t, key{n, n})
+		want := c.want + " expandable_segments:True,per_process_memory_fraction:0.233\n"
+		if got, _ := os.ReadFile(venv + "/seen"); string(got) != want {
+			t.Errorf("with PyTorch %s, the job has %q, want %q", c.version, got, want)
 		}
 	}
 }

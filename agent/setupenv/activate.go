@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/torchalloc"
 )
 
 // activationScripts match the files of an environment that conda activate runs.
@@ -80,6 +81,9 @@ func (j *job) activate() error {
 			name, value, _ := strings.Cut(pair, "=")
 			env[name] = value
 		}
+	}
+	if name, value, ok := torchalloc.Restore(os.Getenv(torchalloc.MovedEnv), func() string { return installedIn(dir)["torch"].version }); ok {
+		env[name] = value
 	}
 	maps.DeleteFunc(env, func(name, _ string) bool { _, own := os.LookupEnv(name); return own })
 	maps.Copy(env, activation(dir, build))

@@ -169,6 +169,8 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	f.mountRC(&p, image)
 	if f.Environment != nil {
 		f.Environment.enterContainer(&p, image)
+	} else {
+		followImageForPyTorch(p.Env, image)
 	}
 	if err := f.umaskInContainer(&p, image, isStatic()); err != nil {
 		return err

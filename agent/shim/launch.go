@@ -155,6 +155,7 @@ func (s *supervisor) killedEarly(kill model.Kill) *Result {
 func launch(spec Spec, marks []string, size Size, waitFor func(path string), fork forker) (launched, error) {
 	var path string
 	var s streams
+	env := marks
 	f := finder{Spec: spec, waitFor: waitFor, fork: fork}
 	// The streams belong to the job's user, so that the job can open /dev/stderr and its terminal
 	// by name.
@@ -180,6 +181,7 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 		if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {
 			_ = proc.Readable(program)
 		}
+		env = append(env, f.followHostForPyTorch(program)...)
 		if s, err = openStreams(spec, size); err != nil {
 			return hostError{err}
 		}
@@ -199,7 +201,6 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 	if spec.Container == nil { // an engine makes its own session
 		s.controlTerminal()
 	}
-	env := marks
 	for name, value := range f.Env {
 		if name != proc.JobIDName { // of the job that has submitted this one
 			env = append(env, name+"="+value)

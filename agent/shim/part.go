@@ -2,6 +2,7 @@ package shim
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"rcd/agent/container"
 	"rcd/agent/proc"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/torchalloc"
 )
 
 // This file handles jobs that run on a part of a GPU.
@@ -39,6 +41,37 @@ func (r *running) hurry() {
 		}
 		_ = c.Signal(context.Background(), int(unix.SIGKILL)) // fails if the sweep was faster
 	})
+}
+
+// followHostForPyTorch returns the variable that an older PyTorch on the host requires, as NAME=VALUE.
+// program is the job's. A job with --setup gets that variable when its environment is activated.
+func (f *finder) followHostForPyTorch(program string) []string {
+	if f.Container != nil || f.Environment != nil {
+		return nil
+	}
+	name, value, ok := torchalloc.Restore(f.Env[torchalloc.MovedEnv], func() string {
+		f.waitFor("the directories in PATH")
+		return torchalloc.Installed(slices.Concat([]string{filepath.Dir(program)}, filepath.SplitList(f.path()), []string{f.Env["HOME"] + "/.local/bin"})...)
+	})
+	if !ok {
+		return nil
+	}
+	return []string{name + "=" + value}
+}
+
+// followImageForPyTorch is followHostForPyTorch for an image. Those of PyTorch and NVIDIA declare their version.
+func followImageForPyTorch(env map[string]string, image container.Image) {
+	name, value, ok := torchalloc.Restore(env[torchalloc.MovedEnv], func() string {
+		for _, entry := range image.Env {
+			if version, found := strings.CutPrefix(entry, "PYTORCH_VERSION="); found {
+				return version
+			}
+		}
+		return ""
+	})
+	if ok {
+		env[name] = value
+	}
 }
 
 // JAX reads its share of a GPU's memory from one of these variables, and refuses to start with both.

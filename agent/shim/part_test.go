@@ -7,6 +7,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/torchalloc"
 	"rcd/model"
 )
 
@@ -44,6 +45,16 @@ func wantKilledWithoutGrace(t *testing.T, deaf func(*testing.T) Config) {
 func TestAJobAboveItsPartGetsNoGracePeriod(t *testing.T) {
 	t.Parallel()
 	wantKilledWithoutGrace(t, func(t *testing.T) Config { return acting(t, "deaf") })
+}
+
+func TestAnImageWithAnOlderPyTorchKeepsItsOptions(t *testing.T) {
+	for inImage, want := range map[string]string{"PYTORCH_VERSION=2.8.0a0+5228986": "a:1", "PYTORCH_VERSION=2.10.0": "", "OTHER=1.0": ""} {
+		env := map[string]string{torchalloc.MovedEnv: "PYTORCH_CUDA_ALLOC_CONF=a:1"}
+		followImageForPyTorch(env, container.Image{Env: []string{inImage}})
+		if got := env["PYTORCH_CUDA_ALLOC_CONF"]; got != want {
+			t.Errorf("with %s in the image: %q, want %q", inImage, got, want)
+		}
+	}
 }
 
 func TestJAXGetsOnlyTheVariableOfItsImage(t *testing.T) {

@@ -162,6 +162,7 @@ var layers = map[string]int{
 	"internal/jobenv/packagelist": 0,
 	"internal/jobenv/pipformat":   0,
 	"internal/jobenv/script":      0,
+	"internal/jobenv/torchalloc":  0,
 
 	"internal/net/backlog":    1,
 	"internal/net/compress":   1,
