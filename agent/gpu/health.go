@@ -71,6 +71,8 @@ type Health struct {
 	file, boot string    // see Restore
 	unsaved    bool      // the file lacks a change
 	saved      time.Time // when it was written
+	// scanned is closed and replaced after each scan of the GPUs.
+	scanned chan struct{}
 }
 
 // state is the known state of one GPU.
@@ -126,6 +128,7 @@ type tenancy struct {
 func NewHealth(devices *Devices, xids func() map[uint64]probe.Meaning, holders func(device string) []Job) *Health {
 	h := &Health{devices: devices, xids: xids, holders: holders, gpus: map[string]*state{}, meters: map[Job]*meter{}, changed: make(chan struct{}, 1)}
 	h.recordings = map[Job]*recording{}
+	h.scanned = make(chan struct{})
 	h.seesHostPIDs = probe.SeesHostPIDs()
 	h.lib, _ = devices.Library.(probe.Health)
 	for _, d := range devices.declared {
@@ -227,7 +230,11 @@ func (h *Health) Run(ctx context.Context) {
 // when the device becomes a GPU.
 func (h *Health) watch(ctx context.Context, device string) {
 	failing := false
-	for ; ctx.Err() == nil; _ = clock.Sleep(ctx, cmp.Or(h.WatchAgain, watchAgain)) {
+	var scanned <-chan struct{}
+	for ; ctx.Err() == nil; h.awaitScan(ctx, scanned) {
+		h.mu.Lock()
+		scanned = h.scanned
+		h.mu.Unlock()
 		uuid := h.devices.UUID(device)
 		if uuid == "" {
 			continue
@@ -248,6 +255,16 @@ func (h *Health) watch(ctx context.Context, device string) {
 			failing = true
 			h.devices.Log.Warn("errors of the GPU are not received until its driver responds", "device", device, "err", err)
 		}
+	}
+}
+
+// awaitScan waits before a watch restarts. A scan ends the wait, because it can put the GPU into
+// service, and the errors of the first job must not be lost.
+func (h *Health) awaitScan(ctx context.Context, scanned <-chan struct{}) {
+	select {
+	case <-ctx.Done():
+	case <-scanned:
+	case <-time.After(cmp.Or(h.WatchAgain, watchAgain)):
 	}
 }
 

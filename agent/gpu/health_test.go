@@ -2,6 +2,7 @@ package gpu
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -39,6 +40,35 @@ func TestRepeatedErrorsAreLoggedOnce(t *testing.T) {
 	if e := s.whole.errors[Job{1, 1}]; len(e) != maxErrors || len(s.reported) > maxReported || e[0].times != 1000 {
 		t.Errorf("%d errors, %d reported", len(e), len(s.reported))
 	}
+}
+
+// faultyGPU is a bench whose GPU reports an error to each watch.
+type faultyGPU struct{ *bench }
+
+func (faultyGPU) Watch(ctx context.Context, _ string, report func(probe.Event)) error {
+	report(probe.Event{XID: 31})
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestErrorsAreReceivedAsSoonAsAScanFindsTheGPU(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		devices, err := New(Config{
+			Devices: []Device{{Name: "gpu0"}}, DataDir: t.TempDir(), Root: t.TempDir(), Library: faultyGPU{&bench{}}, Log: slog.New(slog.DiscardHandler),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := NewHealth(devices, func() map[uint64]probe.Meaning { return nil }, func(string) []Job { return []Job{firstJob} })
+		go h.Run(t.Context())
+		synctest.Wait()
+		labels, err := devices.Look(t.Context())
+		h.SetModels(labels)
+		synctest.Wait()
+		if got := h.errorsOf(firstJob, gpu0); len(got) != 1 || err != nil {
+			t.Errorf("the first job has the errors %v after the scan (%v), want one", got, err)
+		}
+	})
 }
 
 // TestAGPUIsIdleBetweenTwoIdleReads does not count the time around a read in which it was used, and

@@ -280,10 +280,13 @@ func holdsPageCache(model string) bool {
 
 // SetModels records the model and memory of each GPU. labels is keyed by device, as Devices.Look
 // returns it. On models whose memory can hold the page cache, memory that belongs to no process is
-// attributed to the kernel and ignored.
+// attributed to the kernel and ignored. Call it after each scan: it also starts to receive the errors
+// of GPUs that the scan has found.
 func (h *Health) SetModels(labels map[string]map[string]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	close(h.scanned)
+	h.scanned = make(chan struct{})
 	for device, facts := range labels {
 		if name := facts["model"]; name != "" {
 			h.of(device).coherent = holdsPageCache(name)
