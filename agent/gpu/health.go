@@ -101,6 +101,8 @@ type state struct {
 	// partsOutside is like outside, but with thresholds relative to the size of a part.
 	partsOutside outside
 	unexplained  lasting // see foreignUse
+	// exited is when each process that the driver still lists was first seen to have exited, by PID.
+	exited map[int]time.Time
 	// See sampleDue.
 	sampling bool
 	sampled  time.Time

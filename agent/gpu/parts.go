@@ -62,10 +62,18 @@ type Excess struct {
 	Own, Used, Limit uint64
 }
 
-// takeExcesses returns the jobs to kill after a read, each only once. A process counts only while it
-// runs and is proven to belong to a job: the driver lists an exited process until its memory is free,
-// and the next one may already be allocating. The caller holds mu.
+// takeExcesses returns the jobs to kill after a read, each only once. A process counts only if it is
+// proven to belong to a job. The driver lists an exited process until its memory is free, while the
+// next one may already be allocating. So that memory counts only if it lasts, as it does when a forked
+// child keeps the GPU's files open. The caller holds mu.
 func (s *state) takeExcesses(o observation, updates []leaseUpdate) (all []Excess) {
+	exited := map[int]time.Time{}
+	for _, p := range o.use.Processes {
+		if !o.sightings[p.PID].running {
+			exited[p.PID] = cmp.Or(s.exited[p.PID], time.Now())
+		}
+	}
+	s.exited = exited
 	for _, u := range updates {
 		if u.parts == 1 || !u.underway {
 			continue
@@ -74,7 +82,9 @@ func (s *state) takeExcesses(o observation, updates []leaseUpdate) (all []Excess
 		byJob := map[uint64]uint64{}
 		for _, p := range o.use.Processes {
 			whose := u.judged.Seen[p.PID]
-			if !whose.Leased || !o.sightings[p.PID].running || u.killed[whose.Job] {
+			since, hasExited := exited[p.PID]
+			beingFreed := hasExited && o.begun.Sub(since) < lastingFor
+			if !whose.Leased || beingFreed || u.killed[whose.Job] {
 				continue
 			}
 			e.Used += p.UsedBytes

@@ -151,14 +151,32 @@ func TestOnlyTheJobThatOutgrowsItsPartIsKilled(t *testing.T) {
 	})
 	onParts(t, "never for memory that is not proven to be its own", func(t *testing.T, b *dividedBench) {
 		own, _ := b.run(partA, firstJob, 4000)
-		earlier, exit := b.process("python", 4000, firstJob)
-		b.setUse(0, earlier)
-		b.killsAfter(1)
-		exit()
 		foreign, _ := b.process("python", 4000, Job{})
-		b.setUse(4000, own, earlier, foreign, probe.Process{PID: deadPID, UsedBytes: 4000 * oneMiB})
+		b.setUse(4000, own, foreign, probe.Process{PID: deadPID, UsedBytes: 4000 * oneMiB})
 		if kills := b.killsAfter(20); len(kills) > 0 {
 			t.Errorf("kills %+v", kills)
+		}
+	})
+	onParts(t, "for the memory of an exited process only if it lasts", func(t *testing.T, b *dividedBench) {
+		last, exit := b.run(partA, firstJob, limitMiB)
+		startNext := func() (earlier probe.Process) {
+			b.setUse(0, last)
+			b.killsAfter(5)
+			exit()
+			earlier = last
+			last, exit = b.process("python", limitMiB, firstJob)
+			b.setUse(0, earlier, last)
+			return earlier
+		}
+		for range 3 {
+			startNext()
+			if kills := b.killsAfter(3); len(kills) > 0 {
+				t.Fatalf("while the driver frees the memory of the last program: %+v", kills)
+			}
+		}
+		startNext()
+		if kills := b.killsAfter(5); len(kills) != 1 || kills[0].Own != 2*limitMiB*oneMiB {
+			t.Errorf("kills %+v, want one for the memory of both programs", kills)
 		}
 	})
 	onParts(t, "the largest job of a lease, and no other while it dies", func(t *testing.T, b *dividedBench) {
