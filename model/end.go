@@ -110,6 +110,7 @@ const (
 	KillNotReady       KillCause = 18 // the program of a service has not become ready in time, or has failed its probes
 	KillInterrupt      KillCause = 19 // only in orders: KillByUser for a job with Job.Interrupted
 	KillAbovePart      KillCause = 20 // it used more GPU memory than its part allows
+	KillOnOtherGPU     KillCause = 21 // it computed on a GPU that was not assigned to it
 )
 
 // ByUser reports whether a user has ended the job, also by ending its client.
@@ -166,7 +167,7 @@ func (k Kill) Outcome() Outcome {
 		o.Origin = OriginAgent
 	case KillByHost:
 		o.Origin = OriginHost
-	case KillUnattended, KillTimeLimit, KillIdle, KillGPUIdle, KillSleep, KillNotReady, KillAbovePart:
+	case KillUnattended, KillTimeLimit, KillIdle, KillGPUIdle, KillSleep, KillNotReady, KillAbovePart, KillOnOtherGPU:
 		o.Origin = OriginJob
 	}
 	return o

@@ -112,7 +112,7 @@ func (h *Health) meterOutside(device string, use probe.Use, seen map[int]owner, 
 		case whose.Job != 0 || system[p.Command]:
 		case whose.Leased:
 			found = model.OutsideUnsure
-		case isOfDesktop(p):
+		case isOfDesktop(p) && !whose.Stray:
 			desktop = cmp.Or(desktop, process)
 		default:
 			who = cmp.Or(who, process)

@@ -53,6 +53,9 @@ type Health struct {
 	// Kill is called once for a job whose lease has outgrown its part of a GPU. It must not block.
 	// nil: the job continues.
 	Kill func(Excess)
+	// KillStray is called after each read for a job that computes on a GPU that is not its own. It must
+	// not block. nil: the job continues.
+	KillStray func(Stray)
 	// Trees returns the processes of all jobs of the host that have no outcome. nil: none are known.
 	Trees func() []Tree
 	// HasCommand reports whether a job that is no hold runs on a simulated device. nil: none does.
@@ -103,6 +106,8 @@ type state struct {
 	unexplained  lasting // see foreignUse
 	// exited is when each process that the driver still lists was first seen to have exited, by PID.
 	exited map[int]time.Time
+	// straying is when each job of another GPU was first seen to compute on this one; see takeStrays.
+	straying map[Job]time.Time
 	// See sampleDue.
 	sampling bool
 	sampled  time.Time

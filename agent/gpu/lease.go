@@ -61,13 +61,17 @@ type owner struct {
 	Start uint64 `cbor:"1,keyasint"` // as in proc.ID; 0: it was never in the process table
 	// Leased: it belongs to the lease on the GPU, or may.
 	Leased bool   `cbor:"2,keyasint"`
-	Job    uint64 `cbor:"3,keyasint"` // of this lease or of another one; 0: none is known
+	Job    uint64 `cbor:"3,keyasint"` // of this lease or of another one on the GPU; 0: none is known
+	// Stray: it belongs to a job of another GPU.
+	Stray bool `cbor:"-"`
 }
 
 // Tree contains the processes of a job.
 type Tree struct {
 	Job
 	proc.Target
+	Leased []string // the devices of its lease
+	UUIDs  []string // of its GPUs when it started
 }
 
 // system contains the short names of processes that serve every job on a GPU and may start with
@@ -82,12 +86,13 @@ var system = map[string]bool{
 type sighting struct {
 	start   uint64 // as in proc.ID; 0: not visible
 	running bool
-	job     Job // zero: none
+	// job is its job if that has a device on the GPU, and stray otherwise; zero: none.
+	job, stray Job
 }
 
-// sight looks up processes in the process table. In a PID namespace of its own, the agent does not find
-// those of the host.
-func (h *Health) sight(processes []probe.Process) map[int]sighting {
+// sight looks up the processes on a device's GPU in the process table. In a PID namespace of its own,
+// the agent does not find those of the host.
+func (h *Health) sight(device string, processes []probe.Process) map[int]sighting {
 	trees := sync.OnceValue(func() []Tree {
 		if h.Trees == nil {
 			return nil
@@ -102,7 +107,11 @@ func (h *Health) sight(processes []probe.Process) map[int]sighting {
 			continue
 		}
 		seen := sighting{start: id.Start}
-		if i := slices.IndexFunc(trees(), func(t Tree) bool { return t.Contains(id) }); i >= 0 {
+		switch i := slices.IndexFunc(trees(), func(t Tree) bool { return t.Contains(id) }); {
+		case i < 0:
+		case h.devices.isStray(trees()[i], device):
+			seen.stray = trees()[i].Job
+		default:
 			seen.job = trees()[i].Job
 		}
 		seen.running = proc.Alive(id) // last, because a process that ends leaves its tree
@@ -118,6 +127,8 @@ func (l *lease) ownerOf(p probe.Process, now sighting, active bool) owner {
 	switch {
 	case now.job != Job{}:
 		return owner{Start: now.start, Leased: now.job.Lease == l.Number, Job: now.job.Job}
+	case now.stray != Job{}:
+		return owner{Start: now.start, Stray: true}
 	case known:
 		return was
 	case now.running, system[p.Command], !active, now.start != 0 && now.start < l.Since:
@@ -142,7 +153,7 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	o := observation{begun: time.Now()}
 	o.use, o.err = h.lib.Use(ctx, h.devices.UUID(device))
 	if o.err == nil {
-		o.sightings = h.sight(o.use.Processes)
+		o.sightings = h.sight(device, o.use.Processes)
 	}
 	o.wsl = h.onWSL()
 
@@ -167,14 +178,20 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 		}
 	}
 	var excesses []Excess
+	var strays []Stray
 	if s.responds {
 		h.updateOutside(s, o, updates)
-		excesses = s.takeExcesses(o, updates)
+		excesses, strays = s.takeExcesses(o, updates), s.takeStrays(o)
 	}
 	h.mu.Unlock()
 	if h.Kill != nil {
 		for _, e := range excesses {
 			h.Kill(e)
+		}
+	}
+	if h.KillStray != nil {
+		for _, stray := range strays {
+			h.KillStray(stray)
 		}
 	}
 	return left, o.err

@@ -172,7 +172,7 @@ func (b *bench) process(name string, mib uint64, of Job) (p probe.Process, kill 
 		b.t.Fatal(err)
 	}
 	if of != (Job{}) {
-		b.with(func() { b.trees = append(b.trees, Tree{Job: of, Target: proc.Target{Root: id}}) })
+		b.with(func() { b.trees = append(b.trees, Tree{Job: of, Target: proc.Target{Root: id}, Leased: b.names}) })
 	}
 	return probe.Process{PID: id.PID, UsedBytes: mib * oneMiB, Command: name}, kill
 }
