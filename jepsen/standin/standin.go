@@ -1,5 +1,5 @@
-// Package standin compiles mocks of NVIDIA's libnvidia-ml.so.1 and libcuda.so.1. Tests control the
-// mocks by writing small files. The package requires a C compiler.
+// Package standin compiles mocks of NVIDIA's libnvidia-ml.so.1, libcuda.so.1 and nvidia-smi. Tests
+// control the mocks by writing small files. The package requires a C compiler.
 //
 // Start with testdata/nvml.c. Driver in jepsen/internal/gpus writes the files.
 package standin
@@ -34,23 +34,38 @@ var source string
 //go:embed testdata/cuda.c
 var cudaSource string
 
+//go:embed testdata/contexts.c
+var contextsSource string
+
+//go:embed testdata/smi.c
+var smiSource string
+
 // Compile writes the stand-in to the file out. It lacks the functions without, as the library
 // of an old driver does.
 func Compile(out string, without ...string) error {
-	headers, err := headerDir()
-	if err != nil {
-		return err
-	}
-	return compile(source, out, "-I"+headers, without)
+	return compile(source, out, DefaultDir, without, "-shared")
 }
 
 // CompileCUDA is Compile for the stand-in for CUDA. It always reads the directory dir, such as DefaultDir.
 func CompileCUDA(out, dir string, without ...string) error {
-	return compile(cudaSource, out, fmt.Sprintf("-DDIR=%q", dir), without)
+	return compile(cudaSource, out, dir, without, "-shared")
 }
 
-func compile(source, out, flag string, without []string) error {
-	args := []string{"-shared", "-fPIC", "-pthread", flag, "-o", out}
+// CompileDriver writes both libraries and nvidia-smi to the directory out. They read the directory dir.
+func CompileDriver(out, dir string) error {
+	return errors.Join(
+		compile(source, filepath.Join(out, LibraryName), dir, nil, "-shared"),
+		CompileCUDA(filepath.Join(out, CUDAName), dir),
+		compile(source+smiSource, filepath.Join(out, "nvidia-smi"), dir, nil),
+	)
+}
+
+func compile(source, out, dir string, without []string, flags ...string) error {
+	headers, err := headerDir()
+	if err != nil {
+		return err
+	}
+	args := append(flags, "-fPIC", "-pthread", "-I"+headers, fmt.Sprintf("-DSTATE_DIR=%q", dir), "-o", out)
 	for _, function := range without {
 		if !Has(function) {
 			return fmt.Errorf("the stand-in has no function %q", function)
@@ -58,7 +73,7 @@ func compile(source, out, flag string, without []string) error {
 		args = append(args, "-D"+function+"=omitted_"+function)
 	}
 	cc := exec.Command("cc", append(args, "-x", "c", "-")...)
-	cc.Stdin = strings.NewReader(source)
+	cc.Stdin = strings.NewReader(contextsSource + source)
 	if text, err := cc.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", cc, err, text)
 	}

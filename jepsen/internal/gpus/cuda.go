@@ -1,6 +1,7 @@
 package gpus
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,6 +21,28 @@ func (h *Host) InstallCUDA(d *Driver, without ...string) (dir string) {
 	must(h.t, os.Chmod(filepath.Join(d.Dir, cudaCalls), 0o666))
 	return dir
 }
+
+// InstallLive writes both libraries and nvidia-smi to a directory. With these, the programs of every
+// user on the first GPU appear in its memory, processes, utilization and errors.
+func (d *Driver) InstallLive(dir string) {
+	d.t.Helper()
+	contexts := filepath.Join(d.Dir, of(0, "contexts"))
+	d.write(of(0, "xids"))
+	must(d.t, errors.Join(
+		standin.CompileDriver(dir, d.Dir), os.Chmod(filepath.Dir(d.Dir), 0o755), os.Chmod(d.Dir, 0o777),
+		os.Mkdir(contexts, 0o777), os.Chmod(contexts, 0o777), os.Chmod(filepath.Join(d.Dir, of(0, "xids")), 0o666),
+	))
+}
+
+// SetContextSize sets the memory that a live program uses before its first allocation.
+func (d *Driver) SetContextSize(mib int) { d.write("context_mib", mib) }
+
+// NeverFree makes CUDA keep the memory of a live program that has used over half of the GPU. NVML does
+// not show that memory.
+func (d *Driver) NeverFree() { d.write("unfreed", 1) }
+
+// HideProcessSizes makes NVML list processes without their memory. nvidia-smi is not affected.
+func (d *Driver) HideProcessSizes() { d.write("hide_sizes", 1) }
 
 // For a function of CUDA, SetReturn takes a CUresult or one of these.
 const (

@@ -1,8 +1,9 @@
 // A stand-in for libnvidia-ml.so.1. Each call reads its result from small files in the directory
-// $RC_TEST_NVML, or else /run/nvml-stand-in. Without files, the host has two idle GPUs of 24 GiB.
-// The methods of Driver in jepsen/internal/gpus write the files and explain them.
+// $RC_TEST_NVML, or else STATE_DIR. Without files, the host has two idle GPUs of 24 GiB.
+// The methods of Driver in jepsen/internal/gpus write the files and explain them. Live programs add
+// their use to that in the files; see contexts.c.
 //
-//   count, name, total, serial, bare_uuids, library, module, init_ms, return.FUNCTION
+//   count, name, total, serial, bare_uuids, library, module, init_ms, hide_sizes, return.FUNCTION
 //   gpuN/ card, used, utilization, processes, graphics, mig, lost, xids, uncorrected, recovery,
 //         recovery_return, fabric, nvlinks, clock, reasons, return.FUNCTION
 //   gpuN/ migM.used, migM.processes
@@ -19,16 +20,16 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-enum { HOST = -1, WHOLE = -1, MAX_SLICES = 7, RESERVED_MIB = 300, SLICE_MIB = 9728 };
+enum { HOST = -1, WHOLE = -1, MAX_SLICES = 7, SLICE_MIB = 9728 };
 enum { LINK_DOWN = -1, LINK_TO_SWITCH = -2, LINK_TO_CPU = -3, NO_LINK = -4 };
 
 // Files
 
+static const char *state_dir(void) { return getenv("RC_TEST_NVML") ?: STATE_DIR; }
+
 static int open_fd(int gpu, const char *name, int flags) {
-	const char *dir = getenv("RC_TEST_NVML");
+	const char *dir = state_dir();
 	char path[4096];
-	if (dir == NULL)
-		dir = "/run/nvml-stand-in";
 	if (gpu == HOST)
 		snprintf(path, sizeof path, "%s/%s", dir, name);
 	else
@@ -88,8 +89,13 @@ static int control_device = -1;
 
 __attribute__((constructor)) static void load(void) { scan(HOST, "library", "%63s", library_version); }
 
+// truthful is set in the mock of nvidia-smi, which the faults of a test must not affect.
+static int truthful;
+
 static nvmlReturn_t forced(int gpu, const char *function) {
 	char name[128];
+	if (truthful)
+		return NVML_SUCCESS;
 	snprintf(name, sizeof name, "return.%s", function);
 	return number(gpu, name, NVML_SUCCESS);
 }
@@ -279,11 +285,23 @@ nvmlReturn_t nvmlDeviceGetComputeInstanceId(nvmlDevice_t d, unsigned *id) {
 
 // Use
 
+// live_contexts returns the number of CUDA contexts on a whole GPU.
+static int live_contexts(nvmlDevice_t d, struct context all[static MAX_CONTEXTS]) {
+	int live = 0, n = slice_of(d) == WHOLE ? read_contexts(state_dir(), gpu_of(d), all) : 0;
+	for (int i = 0; i < n; i++)
+		if (all[i].live)
+			all[live++] = all[i];
+	return live;
+}
+
 static nvmlMemory_v2_t memory_of(nvmlDevice_t d) {
 	char name[64];
 	nvmlMemory_v2_t m = {.version = nvmlMemory_v2, .reserved = RESERVED_MIB << 20};
-	m.total = (slice_of(d) == WHOLE ? number(HOST, "total", 24576) : SLICE_MIB) << 20;
+	m.total = (slice_of(d) == WHOLE ? number(HOST, "total", DEFAULT_TOTAL_MIB) : SLICE_MIB) << 20;
 	m.used = number(gpu_of(d), own(d, "used", name), 0) << 20;
+	struct context contexts[MAX_CONTEXTS];
+	for (int i = live_contexts(d, contexts) - 1; i >= 0; i--)
+		m.used += contexts[i].mib << 20;
 	m.free = m.total - m.reserved - m.used;
 	return m;
 }
@@ -305,7 +323,12 @@ nvmlReturn_t nvmlDeviceGetUtilizationRates(nvmlDevice_t d, nvmlUtilization_t *ra
 	ENTER(gpu_of(d));
 	if (number(gpu_of(d), "mig", -1) >= 0)
 		return NVML_ERROR_NOT_SUPPORTED;
+	enum { PERIOD_MILLISECONDS = 200 };
 	rates->gpu = rates->memory = number(gpu_of(d), "utilization", 0);
+	struct context contexts[MAX_CONTEXTS];
+	for (int i = live_contexts(d, contexts) - 1; i >= 0; i--)
+		if (milliseconds() - contexts[i].busy_at < PERIOD_MILLISECONDS)
+			rates->gpu = 100;
 	return NVML_SUCCESS;
 }
 
@@ -327,18 +350,28 @@ nvmlReturn_t nvmlDeviceGetCurrentClocksThrottleReasons(nvmlDevice_t d, unsigned 
 	return NVML_SUCCESS;
 }
 
-// list_processes reads lines of "PID MiB". A negative size means "not available".
+// process_info returns an entry of a list of processes. A negative size means "not available".
+static nvmlProcessInfo_t process_info(long pid, long mib) {
+	int hidden = mib < 0 || (!truthful && number(HOST, "hide_sizes", 0));
+	return (nvmlProcessInfo_t){pid, hidden ? UINT64_MAX : (uint64_t)mib << 20, UINT32_MAX, UINT32_MAX};
+}
+
+// list_processes reads lines of "PID MiB".
 static nvmlReturn_t list_processes(nvmlDevice_t d, const char *list, unsigned *n, nvmlProcessInfo_t *out) {
 	char name[64];
 	unsigned room = *n;
 	*n = 0;
 	FILE *file = open_file(gpu_of(d), own(d, list, name));
-	if (file == NULL)
-		return NVML_SUCCESS;
-	for (long pid, mib; fscanf(file, "%ld %ld", &pid, &mib) == 2; ++*n)
+	if (file != NULL) {
+		for (long pid, mib; fscanf(file, "%ld %ld", &pid, &mib) == 2; ++*n)
+			if (*n < room)
+				out[*n] = process_info(pid, mib);
+		fclose(file);
+	}
+	struct context contexts[MAX_CONTEXTS];
+	for (int i = strcmp(list, "processes") == 0 ? live_contexts(d, contexts) - 1 : -1; i >= 0; i--, ++*n)
 		if (*n < room)
-			out[*n] = (nvmlProcessInfo_t){pid, mib < 0 ? UINT64_MAX : (uint64_t)mib << 20, UINT32_MAX, UINT32_MAX};
-	fclose(file);
+			out[*n] = process_info(contexts[i].pid, contexts[i].mib);
 	return *n > room ? NVML_ERROR_INSUFFICIENT_SIZE : NVML_SUCCESS;
 }
 
