@@ -2,7 +2,6 @@ package agent
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"strconv"
 
@@ -90,12 +89,15 @@ func (a *agent) addMemoryVariables(j *job, spec *shim.Spec) {
 		set(shim.JAXFractionEnv, fraction)
 	}
 
-	// These two replace the job's own values, which they contain.
+	// The capped value contains the job's own options, but must not reach another GPU. So it is recorded
+	// as a default, and a job that inherits it gets torchalloc.Original instead.
+	if !isOwn(torchalloc.Env) {
+		spec.Derived = append(spec.Derived, torchalloc.Env)
+	}
 	torchalloc.Cap(spec.Env, isOwn, fraction)
-	maps.DeleteFunc(defaults, func(name, _ string) bool { _, set := spec.Env[name]; return !set })
 	for _, name := range []string{torchalloc.Env, torchalloc.MovedEnv} {
 		if value, set := spec.Env[name]; set {
-			defaults[name], spec.Derived = value, append(spec.Derived, name)
+			defaults[name] = value
 		}
 	}
 }

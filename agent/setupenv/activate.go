@@ -82,11 +82,13 @@ func (j *job) activate() error {
 			env[name] = value
 		}
 	}
-	if name, value, ok := torchalloc.Restore(os.Getenv(torchalloc.MovedEnv), func() string { return installedIn(dir)["torch"].version }); ok {
-		env[name] = value
-	}
 	maps.DeleteFunc(env, func(name, _ string) bool { _, own := os.LookupEnv(name); return own })
 	maps.Copy(env, activation(dir, build))
+	if moved := os.Getenv(torchalloc.MovedEnv); torchalloc.MovedName(moved) != "" {
+		if version := installedIn(dir)["torch"].version; version != "" {
+			env[torchalloc.MovedName(moved)] = torchalloc.MovedValue(moved, os.Getenv(torchalloc.Env), version)
+		}
+	}
 	env[hostenv.FilesEnv] = j.seenFiles()
 	for name, value := range env {
 		if err := os.Setenv(name, value); err != nil {

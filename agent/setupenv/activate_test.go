@@ -9,7 +9,7 @@ import (
 	"rcd/internal/jobenv/torchalloc"
 )
 
-func TestAnEnvironmentWithAnOlderPyTorchKeepsItsOptions(t *testing.T) {
+func TestThePyTorchOfAnEnvironmentReadsTheOptionsOfTheJob(t *testing.T) {
 	const name = "PYTORCH_CUDA_ALLOC_CONF"
 	before := os.Environ()
 	t.Cleanup(func() { // activate changes the environment of this process
@@ -19,9 +19,10 @@ func TestAnEnvironmentWithAnOlderPyTorchKeepsItsOptions(t *testing.T) {
 			_ = os.Setenv(name, value)
 		}
 	})
-	for version, want := range map[string]string{"2.9.1+cu128": "a:1", "2.10.0": ""} {
+	for version, want := range map[string]string{"2.9.1+cu128": "a:1", "2.10.0": "a:1,cap"} {
 		os.Clearenv()
 		t.Setenv(torchalloc.MovedEnv, name+"=a:1")
+		t.Setenv(torchalloc.Env, "a:1,cap")
 		var j job
 		j.Store = t.TempDir()
 		record := filepath.Join(j.Store, envDir, "lib/python3.12/site-packages/torch-"+version+".dist-info")

@@ -169,14 +169,13 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	f.mountRC(&p, image)
 	if f.Environment != nil {
 		f.Environment.enterContainer(&p, image)
-	} else {
-		followImageForPyTorch(p.Env, image)
 	}
 	if err := f.umaskInContainer(&p, image, isStatic()); err != nil {
 		return err
 	}
 	preferCachesOfImage(p.Env, image)
 	followImageForJAX(p.Env, image)
+	followImageForPyTorch(p.Env, image)
 	if len(c.GPUs) > 0 {
 		avoidNUMACalls(p.Env, image)
 	}

@@ -44,33 +44,33 @@ func (r *running) hurry() {
 }
 
 // followHostForPyTorch returns the variable that an older PyTorch on the host requires, as NAME=VALUE.
-// program is the job's. A job with --setup gets that variable when its environment is activated.
+// program is the path of the job's executable. A job with --setup gets that variable when its
+// environment is activated.
 func (f *finder) followHostForPyTorch(program string) []string {
-	if f.Container != nil || f.Environment != nil {
+	moved := f.Env[torchalloc.MovedEnv]
+	if torchalloc.MovedName(moved) == "" || f.Container != nil || f.Environment != nil {
 		return nil
 	}
-	name, value, ok := torchalloc.Restore(f.Env[torchalloc.MovedEnv], func() string {
-		f.waitFor("the directories in PATH")
-		return torchalloc.Installed(slices.Concat([]string{filepath.Dir(program)}, filepath.SplitList(f.path()), []string{f.Env["HOME"] + "/.local/bin"})...)
-	})
-	if !ok {
+	f.waitFor("a directory in PATH")
+	dirs := slices.Concat([]string{filepath.Dir(program), f.Cwd + "/.venv/bin"}, filepath.SplitList(f.path()), []string{f.Env["HOME"] + "/.local/bin"})
+	// The job's script may activate another PyTorch, so the older variable never gets the cap here.
+	if version := torchalloc.Installed(dirs...); version == "" || torchalloc.SupportsCap(version) {
 		return nil
 	}
-	return []string{name + "=" + value}
+	return []string{moved}
 }
 
-// followImageForPyTorch is followHostForPyTorch for an image. Those of PyTorch and NVIDIA declare their version.
+// followImageForPyTorch sets the job's older variable again if the image declares its version of PyTorch,
+// as those of PyTorch and NVIDIA do. It also does so if the image's own value would take its place.
 func followImageForPyTorch(env map[string]string, image container.Image) {
-	name, value, ok := torchalloc.Restore(env[torchalloc.MovedEnv], func() string {
-		for _, entry := range image.Env {
-			if version, found := strings.CutPrefix(entry, "PYTORCH_VERSION="); found {
-				return version
-			}
-		}
-		return ""
-	})
-	if ok {
-		env[name] = value
+	inImage := map[string]string{}
+	for _, entry := range image.Env {
+		name, value, _ := strings.Cut(entry, "=")
+		inImage[name] = value
+	}
+	name, version := torchalloc.MovedName(env[torchalloc.MovedEnv]), inImage["PYTORCH_VERSION"]
+	if name != "" && (version != "" || inImage[name] != "") {
+		env[name] = torchalloc.MovedValue(env[torchalloc.MovedEnv], env[torchalloc.Env], version)
 	}
 }
 

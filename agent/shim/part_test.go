@@ -47,9 +47,11 @@ func TestAJobAboveItsPartGetsNoGracePeriod(t *testing.T) {
 	wantKilledWithoutGrace(t, func(t *testing.T) Config { return acting(t, "deaf") })
 }
 
-func TestAnImageWithAnOlderPyTorchKeepsItsOptions(t *testing.T) {
-	for inImage, want := range map[string]string{"PYTORCH_VERSION=2.8.0a0+5228986": "a:1", "PYTORCH_VERSION=2.10.0": "", "OTHER=1.0": ""} {
-		env := map[string]string{torchalloc.MovedEnv: "PYTORCH_CUDA_ALLOC_CONF=a:1"}
+func TestThePyTorchOfAnImageReadsTheOptionsOfTheJob(t *testing.T) {
+	for inImage, want := range map[string]string{
+		"PYTORCH_VERSION=2.8.0a0+5228986": "a:1", "PYTORCH_VERSION=2.10.0": "a:1,cap", "PYTORCH_CUDA_ALLOC_CONF=b:2": "a:1", "OTHER=1.0": "",
+	} {
+		env := map[string]string{torchalloc.MovedEnv: "PYTORCH_CUDA_ALLOC_CONF=a:1", torchalloc.Env: "a:1,cap"}
 		followImageForPyTorch(env, container.Image{Env: []string{inImage}})
 		if got := env["PYTORCH_CUDA_ALLOC_CONF"]; got != want {
 			t.Errorf("with %s in the image: %q, want %q", inImage, got, want)

@@ -6,12 +6,18 @@ import (
 	"strings"
 
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/torchalloc"
 )
 
 // WithoutHostDefaults returns environ without the variables that a job still has from its host. A script
 // that the job submits may run on another one.
 func WithoutHostDefaults(environ []string) []string {
-	defaults := hostenv.In(variablesOf(environ))
+	env := variablesOf(environ)
+	defaults := hostenv.In(env)
+	if name, value, ok := torchalloc.Original(env, defaults[torchalloc.Env]); ok {
+		environ = slices.DeleteFunc(slices.Clone(environ), func(pair string) bool { return strings.HasPrefix(pair, name+"=") })
+		environ = append(environ, name+"="+value)
+	}
 	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
 		name, value, _ := strings.Cut(pair, "=")
 		return defaults.Has(name, value)
