@@ -20,7 +20,7 @@ func (a *agent) killStray(s gpu.Stray) {
 	if j == nil || j.outcome != nil || j.killing.Reason != "" {
 		return
 	}
-	a.log.Warn("killing a job that uses another GPU than its own", "job", j.job, "lease", j.lease, "device", s.GPU, "bytes", s.Bytes)
+	a.log.Warn("killing a job that uses a GPU other than its own", "job", j.job, "lease", j.lease, "device", s.GPU, "bytes", s.Bytes)
 	assigned, advice := strings.Join(j.devices, ", "), "do not change CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES in the job"
 	if j.inSlot() {
 		assigned, advice = "no GPU", "omit --gpus 0 to get one"

@@ -11,7 +11,7 @@
 // memory on a GPU are. From that follow the leftovers of a job (verify.go), its figures (meter.go) and
 // the use without a lease (outside.go). saved.go keeps all this for the next agent. history.go records
 // the use over time (series.go) in the directory of each job. parts.go enforces the memory limits of
-// the parts of a GPU, and stray.go finds jobs that use another GPU than their own.
+// the parts of a GPU, and stray.go finds jobs that use a GPU other than their own.
 //
 // The package makes no decisions about jobs and leases. It reports devices that cannot be used, and the
 // checks that pass again. A device that the configuration names gets a new card only from an operator,

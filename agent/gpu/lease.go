@@ -86,7 +86,7 @@ var system = map[string]bool{
 type sighting struct {
 	start   uint64 // as in proc.ID; 0: not visible
 	running bool
-	// job is its job if that has a device on the GPU, and stray otherwise; zero: none.
+	// job is the process's job if that job has a device on this GPU. Otherwise the job is in stray.
 	job, stray Job
 }
 
@@ -109,7 +109,7 @@ func (h *Health) sight(device string, processes []probe.Process) map[int]sightin
 		seen := sighting{start: id.Start}
 		switch i := slices.IndexFunc(trees(), func(t Tree) bool { return t.Contains(id) }); {
 		case i < 0:
-		case h.devices.isStray(trees()[i], device):
+		case h.seesHostPIDs && h.devices.isStray(trees()[i], device):
 			seen.stray = trees()[i].Job
 		default:
 			seen.job = trees()[i].Job

@@ -64,8 +64,8 @@ type Excess struct {
 
 // takeExcesses returns the jobs to kill after a read, each only once. A process counts only if it is
 // proven to belong to a job. The driver lists an exited process until its memory is free, while the
-// next one may already be allocating. So that memory counts only if it lasts, as it does when a forked
-// child keeps the GPU's files open. The caller holds mu.
+// next one may already be allocating. That memory therefore counts only if it is still allocated after
+// lastingFor, as when a forked child keeps the GPU's files open. The caller holds mu.
 func (s *state) takeExcesses(o observation, updates []leaseUpdate) (all []Excess) {
 	exited := map[int]time.Time{}
 	for _, p := range o.use.Processes {

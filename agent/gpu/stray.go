@@ -9,7 +9,8 @@ import (
 )
 
 // This file finds jobs that compute on a GPU that is not theirs, which is possible without the device
-// filter. For the GPU's own jobs, such a process counts as use outside rc.
+// filter. For the GPU's own jobs, such a process counts as use outside rc. An agent in a PID namespace
+// finds none, because the driver's PIDs may be those of other processes there.
 
 // Stray describes a job that keeps GPU memory on a GPU on which its lease has no device.
 type Stray struct {
@@ -18,9 +19,9 @@ type Stray struct {
 	Bytes uint64
 }
 
-// isStray reports whether it is certain that a job's lease has no device on the GPU of a device. Names
-// do not show that: an operator can rename or exchange devices while their jobs run, and the driver
-// also lists the processes of a MIG slice under the whole GPU.
+// isStray reports whether it is certain that a job's lease has no device on the GPU of a device.
+// Comparing names is not enough: an operator can rename or exchange devices while their jobs run, and
+// the driver also lists the processes of a MIG slice under the whole GPU.
 func (d *Devices) isStray(t Tree, device string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -44,6 +44,14 @@ func TestAJobThatComputesOnAnotherGPUIsKilled(t *testing.T) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})
+	onBench(t, "not if the driver's PIDs are those of another namespace", func(t *testing.T, b *bench) {
+		b.inNamespace = true
+		b.restart()
+		b.setUse(0, b.stray(4000))
+		if got := b.straysWithin(10); len(got) > 0 {
+			t.Errorf("got %+v", got)
+		}
+	})
 	onBench(t, "not for a small or a graphics context, nor on its own GPU", func(t *testing.T, b *bench) {
 		own, _ := b.process("python", 4000, firstJob)
 		graphics := b.stray(4000)

@@ -48,7 +48,7 @@ func (a *amdLibrary) drawing(n AMDNode) (all []Process) {
 		if _, err := os.Stat(filepath.Join(kfdDir(a.root), "proc", strconv.Itoa(pid))); err == nil {
 			continue // ROCm opens the render nodes of all GPUs
 		}
-		p, counted := Process{PID: pid}, map[string]bool{}
+		p, counted := Process{PID: pid, Draws: true}, map[string]bool{}
 		for _, file := range files {
 			info := map[string]string{}
 			for line := range strings.Lines(sysText(file)) {

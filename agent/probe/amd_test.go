@@ -128,7 +128,7 @@ func TestUseOfAnAMDGPU(t *testing.T) {
 	}
 	processes := []Process{{PID: 5000001, UsedBytes: 3 << 20}, {PID: 5000003}}
 	if SeesHostPIDs() {
-		processes = append(processes, Process{PID: 5000004, UsedBytes: 2 << 20})
+		processes = append(processes, Process{PID: 5000004, UsedBytes: 2 << 20, Draws: true})
 	}
 	lib := WithAMD(notInstalled, tree.Root).(Health)
 	for uuid, want := range map[string]Use{
