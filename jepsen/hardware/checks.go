@@ -13,7 +13,7 @@ type check struct {
 	run   func(*trial) string
 }
 
-// testParts is small enough for a GPU with 8 GB.
+// testParts keeps each part above the minimum of 2 GiB on an 8 GB GPU.
 const testParts = 3
 
 var checks = []check{

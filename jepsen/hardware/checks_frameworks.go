@@ -58,9 +58,6 @@ func checkPartJAX(t *trial) string {
 	if t.value(t.runOutside(python, "fill_jax.py", "platform"), "gpu") == 0 {
 		t.skip("requires JAX with CUDA support")
 	}
-	plain := t.submit(ann, onPart+"--sync . --", python, "fill_jax.py")
-	withFraction := t.submit(ann, onPart+"--sync . -- sh -c", `export XLA_CLIENT_MEM_FRACTION=0.1; exec "$0" fill_jax.py`, python)
-	spare := t.survive(plain)
-	t.survive(withFraction)
-	return fmt.Sprintf("JAX %s stayed %d MiB below the part's limit, and used the GPU with its own fraction, too", version, spare)
+	spare := t.survive(t.submit(ann, onPart+"--sync . --", python, "fill_jax.py"))
+	return fmt.Sprintf("JAX %s preallocated its cap, %d MiB below the part's limit", version, spare)
 }

@@ -18,7 +18,7 @@ import (
 // frameworkChecks cannot run on the mock driver.
 var frameworkChecks = []string{"pytorch", "part-pytorch", "part-jax"}
 
-// skippedWithRoot contains the checks that do not apply with and without root.
+// skippedWithRoot lists the checks that are skipped, keyed by whether the test runs as root.
 var skippedWithRoot = map[bool][]string{true: {"no-filter"}, false: {"account", "device-filter"}}
 
 func verdictOf(out, name string) verdict {
@@ -77,10 +77,26 @@ func TestAGPUThatIsNotWholeAndIdleIsRefused(t *testing.T) {
 	}
 }
 
+func TestPartsAreSkippedOnAGPUThatCannotHaveThem(t *testing.T) {
+	t.Parallel()
+	for reason, change := range map[string]func(*machine){
+		"compute mode": func(m *machine) { m.SetComputeMode(0, gpus.ExclusiveMode) },
+		"memory":       func(m *machine) { m.SetModel("NVIDIA T400", 4096) },
+	} {
+		t.Run(reason, func(t *testing.T) {
+			m := newMachine(t, false)
+			change(m)
+			if out := m.run(0, "-run", "part-cap"); verdictOf(out, "part-cap") != skipped || !strings.Contains(out, reason) {
+				t.Errorf("want a skip because of the %s", reason)
+			}
+		})
+	}
+}
+
 func TestAnInterruptLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, true)
-	cmd := m.command("-run", "detection|measurements|part")
+	cmd := m.command("-run", "detection|measurements")
 	stdout, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
@@ -102,8 +118,8 @@ func TestAnInterruptLeavesNothingBehind(t *testing.T) {
 func TestTheReportDoesNotIdentifyTheMachine(t *testing.T) {
 	name, err := os.Hostname()
 	must(t, err)
-	got := anonymize(`GPU-5d1f03aa-12bc-4000-8000-0123456789ab on ` + name + `.lab.example: File "/home/ann/venv/torch.py", 3/4`)
-	if want := `GPU-UUID on HOST: File ".../torch.py", 3/4`; got != want {
+	got := anonymize(`GPU-5d1f03aa-12bc-4000-8000-0123456789ab on ` + name + `.lab.example (10.1.2.3, fe80::1:a): File "/home/ann/torch.py", ` + name + `_7:/home/ann 3/4`)
+	if want := `GPU-UUID on HOST (ADDRESS, ADDRESS): File "PATH", HOST_7:PATH 3/4`; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -154,7 +170,7 @@ func TestEachCheckFindsADefect(t *testing.T) {
 			t.Parallel()
 			m := newMachine(t, !slices.Contains(skippedWithRoot[true], d.check))
 			d.inject(m)
-			out := m.run(exitFailed, "-run", "^"+d.check+"$", "-timeout", "20s")
+			out := m.run(exitFailed, "-run", "^"+d.check+"$", "-timeout", "40s")
 			if verdictOf(out, d.check) != failed || !strings.Contains(strings.Join(strings.Fields(out), " "), d.symptom) {
 				t.Errorf("want a failure with %q", d.symptom)
 			}

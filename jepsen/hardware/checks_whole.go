@@ -21,8 +21,7 @@ const errNoDevice = 100
 func abs(n int) int { return max(n, -n) }
 
 func checkDetection(t *trial) string {
-	t.must(os.WriteFile(t.path("auto.yaml"), fmt.Appendf(nil, "devices: auto\nrun_as: %d\ndata_dir: %q\n", os.Getuid(), t.path("auto")), 0o600))
-	if listed := t.output(nil, "rcd", "agent", "devices", "--config", t.path("auto.yaml")); !strings.Contains(listed, t.gpu.uuid) {
+	if listed := t.output(nil, "rcd", "agent", "devices", "--config", t.writeConfig("auto", "auto")); !strings.Contains(listed, t.gpu.uuid) {
 		t.Fatalf("devices: auto does not find the GPU: %s", listed)
 	}
 	d := t.devices()[0]
@@ -78,6 +77,9 @@ func checkDeviceFilter(t *trial) string {
 func checkNoFilter(t *trial) string {
 	if os.Geteuid() == 0 {
 		t.skip("applies only without root, where there is no device filter")
+	}
+	if !seesHostPIDs() {
+		t.skip(needsHostPIDs)
 	}
 	j := t.submit(ann, "--gpus 0 -- sh -c", "CUDA_VISIBLE_DEVICES="+t.gpu.uuid+" work alloc 1024 wait")
 	if d := j.end(); d.State != "killed" || !strings.Contains(d.KillReason, t.gpuName()) {
@@ -179,23 +181,19 @@ func checkOutsideUse(t *trial) string {
 }
 
 func checkMeasurements(t *trial) string {
-	// rc and nvidia-smi sample at different moments, and rc's mean includes the job's start and end.
+	// Both means cover the whole job, but rc and nvidia-smi sample it at different moments.
 	const seconds, tolerance = 8, 35
-	j := t.submit(ann, fmt.Sprintf("-- work alloc %d wait spin %d", t.gpu.totalMiB/4, seconds)).ready().release()
+	j := t.submit(ann, fmt.Sprintf("-- work alloc %d spin %d", t.gpu.totalMiB/4, seconds))
 	var peak, busy, samples int
-	t.await("the end of "+j.id, func() error {
+	for begun := time.Now(); j.describe().FinishedAt == nil && time.Since(begun) < t.patience; time.Sleep(time.Second / 2) {
 		now := t.smi()
-		if len(now.processMiB) == 0 {
-			return nil
-		}
 		peak, busy, samples = max(peak, now.usedMiB-t.gpu.usedMiB), busy+now.busy, samples+1
-		return errors.New("it still uses the GPU")
-	})
+	}
 	d := j.succeed().describe()
 	if samples == 0 || d.Used == nil || d.Used.MeanGPUPercent == nil {
-		t.Fatalf("the job was not measured; nvidia-smi listed it %d times", samples)
+		t.Fatalf("the job was not measured")
 	}
-	seen := fmt.Sprintf("rc reports a peak of %d MiB and %d%% utilization; nvidia-smi, %d MiB and %d%%", peakMiB(d), *d.Used.MeanGPUPercent, peak, busy/samples)
+	seen := fmt.Sprintf("rc reports a peak of %d MiB and %d%% utilization; nvidia-smi reports %d MiB and %d%%", peakMiB(d), *d.Used.MeanGPUPercent, peak, busy/samples)
 	if abs(peakMiB(d)-peak) > idleMiB || abs(*d.Used.MeanGPUPercent-busy/samples) > tolerance {
 		t.Fatalf("%s", seen)
 	}
@@ -207,19 +205,17 @@ func checkFailover(t *trial) string {
 	j := t.submit(ann, fmt.Sprint("--sync . -- work alloc 1024 wait save result exit ", exitCode)).ready()
 	var peers []wire.RaftPeer
 	t.decode(&peers, admin, "raft", "peers")
-	killed := false
-	for _, p := range t.started.Processes {
-		if slices.ContainsFunc(peers, func(peer wire.RaftPeer) bool { return peer.Leader && peer.ID == p.ID }) {
-			t.must(syscall.Kill(p.PID, syscall.SIGKILL))
-			killed = true
-		}
-	}
-	if !killed {
+	leader := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader })
+	if leader < 0 {
 		t.Fatalf("the cluster has no leader")
 	}
+	stop(t.controllers[peers[leader].ID], syscall.SIGKILL)
 	stop(t.agent, syscall.SIGKILL)
 	t.startAgent(t.parts)
 	t.await("the new agent", func() error {
+		if _, err := t.tryRC(admin, "ps"); err != nil { // the election may not be over
+			return err
+		}
 		if peakMiB(j.describe()) == 0 && j.describe().FinishedAt == nil { // only an agent can report this
 			return errors.New("it does not report the job")
 		}

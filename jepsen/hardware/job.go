@@ -35,8 +35,7 @@ func (j job) value(name string) int { return j.t.value(j.logs(), name) }
 
 // String describes how the job ended.
 func (j job) String() string {
-	d, logs := j.describe(), j.logs()
-	return fmt.Sprintf("%s %s; its logs end with: %s", j.id, d.Message, logs[max(0, len(logs)-maxText/2):])
+	return fmt.Sprintf("%s %s; its logs end with: %s", j.id, j.describe().Message, tail(j.logs()))
 }
 
 // ready waits until work has reached the step wait.

@@ -86,7 +86,11 @@ func run(ctx context.Context, o options) (code int, err error) {
 	if err != nil {
 		return exitNotRun, err
 	}
-	defer func() { err = errors.Join(err, c.close()) }()
+	defer func() {
+		if closeErr := c.close(); closeErr != nil {
+			code, err = max(code, exitFailed), errors.Join(err, closeErr)
+		}
+	}()
 
 	r := newReport(io.MultiWriter(file, os.Stdout), c)
 	if start := c.try(startCluster); start.verdict != passed {
@@ -94,6 +98,10 @@ func run(ctx context.Context, o options) (code int, err error) {
 		return exitNotRun, errors.New("the cluster did not start, so no check ran")
 	}
 	for _, next := range selected {
+		if reason := gpu.whyNoParts(); next.parts > 0 && reason != "" {
+			r.add(next.name, result{skipped, reason})
+			continue
+		}
 		if ready := c.try(func(t *trial) string { return t.prepare(next.parts) }); ready.verdict != passed {
 			r.add(next.name, ready)
 			r.finish()
@@ -102,6 +110,9 @@ func run(ctx context.Context, o options) (code int, err error) {
 		r.add(next.name, c.try(next.run))
 	}
 	r.finish()
+	if ctx.Err() != nil {
+		return exitNotRun, errors.New("interrupted")
+	}
 	fmt.Println("\nThe report is in", o.report)
 	if r.count[failed] > 0 {
 		return exitFailed, nil

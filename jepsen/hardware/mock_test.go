@@ -13,6 +13,7 @@ import (
 
 	agentgpu "rcd/agent/gpu"
 	"rcd/agent/probe"
+	"rcd/internal/testing/await"
 	"rcd/internal/testing/exe"
 	"rcd/internal/testing/tiers"
 	"rcd/jepsen/internal/gpus"
@@ -88,7 +89,7 @@ func newMachine(t *testing.T, root bool) *machine {
 	m := &machine{Driver: gpus.NewDriver(t), t: t, dir: dir, bin: bin, root: root}
 	m.SetCount(1)
 	m.InstallLive(dir)
-	must(t, errors.Join(os.Chmod(dir, 0o777), os.Mkdir(m.temp(), 0o777), os.Chmod(m.temp(), 0o777)))
+	must(t, errors.Join(os.Chmod(dir, os.ModeSticky|0o777), os.Mkdir(m.temp(), 0o777), os.Chmod(m.temp(), os.ModeSticky|0o777)))
 	return m
 }
 
@@ -137,12 +138,15 @@ func (m *machine) wantClean() {
 	if left, _ := filepath.Glob(filepath.Join(m.temp(), "*")); len(left) > 0 {
 		m.t.Errorf("these files remain: %v", left)
 	}
-	processes, _ := filepath.Glob("/proc/[0-9]*/exe")
-	for _, link := range processes {
-		if program, _ := os.Readlink(link); strings.HasPrefix(program, m.temp()) {
-			m.t.Errorf("%s still runs %s", link, program)
+	await.NoError(m.t, "the end of all processes", func() error { // a shim may still be exiting
+		processes, _ := filepath.Glob("/proc/[0-9]*/exe")
+		for _, link := range processes {
+			if program, _ := os.Readlink(link); strings.HasPrefix(program, m.temp()) {
+				return fmt.Errorf("%s still runs %s", link, program)
+			}
 		}
-	}
+		return nil
+	})
 }
 
 // wrap runs a shell script before a program, with the program's arguments.

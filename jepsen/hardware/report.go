@@ -61,7 +61,7 @@ func (r *report) add(name string, res result) {
 	r.count[res.verdict]++
 	line := fmt.Sprintf("%-8s%-*s", res.verdict, nameWidth, name)
 	indent := len(line)
-	for word := range strings.FieldsSeq(textfmt.Ellipsis(anonymize(res.text), maxText)) {
+	for word := range strings.FieldsSeq(textfmt.Ellipsis(res.text, maxText)) {
 		if len(line) > indent && len(line)+1+len(word) > lineWidth {
 			r.printf("%s\n", line)
 			line = strings.Repeat(" ", indent)
@@ -76,17 +76,26 @@ func (r *report) finish() {
 }
 
 var (
-	uuids = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}`)
-	// directories can contain the name of a user or a project.
-	directories = regexp.MustCompile(`(^|[\s"'=(])/[^\s"']*/`)
+	uuids     = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}`)
+	addresses = regexp.MustCompile(`\b\d{1,3}(\.\d{1,3}){3}\b|[[:xdigit:]:]*::[[:xdigit:]:]+\b|\b([[:xdigit:]]{1,4}:){7}[[:xdigit:]]{1,4}\b`)
+	// paths can contain the name of a user or a project.
+	paths = regexp.MustCompile(`(^|[^\w/])/[^\s"',;)]+`)
 )
 
 // anonymize removes what identifies a machine or its users from the messages of other programs.
 func anonymize(text string) string {
-	text = directories.ReplaceAllString(uuids.ReplaceAllString(text, "UUID"), "$1.../")
-	host, _ := os.Hostname()
-	if short, _, _ := strings.Cut(host, "."); short != "" {
-		text = regexp.MustCompile(`(?i)\b`+regexp.QuoteMeta(short)+`(\.[\w-]+)*\b`).ReplaceAllString(text, "HOST")
+	text = uuids.ReplaceAllString(text, "UUID")
+	text = addresses.ReplaceAllString(text, "ADDRESS")
+	text = paths.ReplaceAllString(text, "${1}PATH")
+	name, _ := os.Hostname()
+	if short, _, _ := strings.Cut(name, "."); short != "" {
+		text = regexp.MustCompile(`\b`+regexp.QuoteMeta(short)+`(\.[\w-]+)*`).ReplaceAllString(text, "HOST")
 	}
 	return text
+}
+
+// tail returns the end of a log. It anonymizes the log first, because half a name would not be recognized.
+func tail(log string) string {
+	log = anonymize(log)
+	return log[max(0, len(log)-maxText/2):]
 }

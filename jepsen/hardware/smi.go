@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
+
+	"rcd/agent/probe"
+	"rcd/model"
 )
 
 const (
@@ -81,10 +85,33 @@ func (g gpu) checkUsable() error {
 	switch {
 	case g.mig == "Enabled":
 		return fmt.Errorf("GPU %d is split with MIG", g.index)
+	case g.computeMode == "Prohibited":
+		return fmt.Errorf("the compute mode of GPU %d prohibits all programs", g.index)
 	case g.totalMiB == 0: // filling it would take the memory of every program on the machine
 		return fmt.Errorf("GPU %d has no memory of its own", g.index)
 	}
 	return g.checkIdle()
+}
+
+// needsHostPIDs is why a check is skipped if the driver's process IDs are not those of this program.
+const needsHostPIDs = "requires the host's process IDs, which containers and WSL2 hide"
+
+func seesHostPIDs() bool {
+	_, err := os.Lstat("/dev/dxg") // of WSL2
+	return probe.SeesHostPIDs() && err != nil
+}
+
+// whyNoParts returns why the GPU cannot be divided into testParts, or "".
+func (g gpu) whyNoParts() string {
+	switch {
+	case !seesHostPIDs():
+		return needsHostPIDs
+	case g.computeMode != "Default":
+		return "requires the default compute mode"
+	case model.PartBytes(uint64(g.totalMiB)<<20, testParts) < model.MinPartBytes:
+		return "requires a GPU with more memory"
+	}
+	return ""
 }
 
 // chooseGPU returns the GPU with an index, or the first usable one.

@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -46,7 +44,7 @@ func (t *trial) Fatalf(format string, args ...any) {
 	if t.ctx.Err() != nil {
 		t.skip("interrupted")
 	}
-	panic(result{failed, fmt.Sprintf(format, args...)})
+	panic(result{failed, anonymize(fmt.Sprintf(format, args...))})
 }
 
 func (t *trial) skip(reason string) { panic(result{skipped, reason}) }
@@ -59,19 +57,29 @@ func (t *trial) must(err error) {
 
 // await repeats check until it succeeds.
 func (t *trial) await(what string, check func() error) {
-	await.Poll{Timeout: t.patience, Interval: 50 * time.Millisecond, MaxInterval: 500 * time.Millisecond}.NoError(t, what, check)
+	await.Poll{Timeout: t.patience, Interval: 50 * time.Millisecond, MaxInterval: 500 * time.Millisecond}.NoError(t, what, func() error {
+		t.must(t.ctx.Err())
+		return check()
+	})
 }
 
-// output runs a program to its end, which must be a success, and returns its stdout.
-func (t *trial) output(env []string, name string, args ...string) string {
-	ctx, cancel := context.WithTimeout(t.ctx, t.patience)
+// tryOutput runs a program to its end, and returns its stdout.
+func (t *trial) tryOutput(env []string, name string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(t.ctx, max(t.patience, await.Timeout))
 	defer cancel()
 	cmd := t.command(ctx, name, args...)
 	cmd.Env = append(cmd.Env, env...)
 	out, err := output(cmd)
 	if err != nil {
-		t.Fatalf("%s %s: %v", name, strings.Join(args, " "), err)
+		return "", fmt.Errorf("%s %s: %w", name, strings.Join(args, " "), err)
 	}
+	return out, nil
+}
+
+// output is tryOutput for a program that must succeed.
+func (t *trial) output(env []string, name string, args ...string) string {
+	out, err := t.tryOutput(env, name, args...)
+	t.must(err)
 	return out
 }
 
@@ -91,9 +99,14 @@ func (t *trial) startOutside(steps ...string) *exec.Cmd {
 	return cmd
 }
 
+func (t *trial) tryRC(as user, args ...string) (string, error) {
+	return t.tryOutput([]string{"RC_CONTROLLER=https://" + strings.Join(t.addresses, ",https://"), "RC_TOKEN=" + t.tokens[as]}, "rc", args...)
+}
+
 func (t *trial) rc(as user, args ...string) string {
-	env := t.started.Env
-	return t.output([]string{"RC_CONTROLLER=" + env["RC_CONTROLLER"], "RC_CA_PIN=" + env["RC_CA_PIN"], "RC_TOKEN=" + t.tokens[as]}, "rc", args...)
+	out, err := t.tryRC(as, args...)
+	t.must(err)
+	return out
 }
 
 // decode runs rc with -o json.
@@ -126,7 +139,7 @@ func (c *cluster) gpuName() string { return fmt.Sprint("gpu", c.gpu.index) }
 // devices returns the GPU, or its parts.
 func (t *trial) devices() (all []wire.DeviceView) {
 	t.decode(&all, admin, "devices")
-	return slices.DeleteFunc(all, func(d wire.DeviceView) bool { return d.Device.Host != host })
+	return all
 }
 
 func label(d wire.DeviceView, key string) string {
@@ -164,8 +177,7 @@ func (t *trial) prepare(parts int) string {
 			}
 		}
 		if len(devices) != max(parts, 1) {
-			log, _ := os.ReadFile(t.path("agent.log"))
-			return errors.New("its log ends with " + string(log[max(0, len(log)-maxText/2):]))
+			return t.explain(fmt.Errorf("it has %d devices", len(devices)), "agent.log")
 		}
 		return nil
 	})

@@ -1,4 +1,4 @@
-"""Uses JAX's GPU libraries, which reserves its memory. Waits for SIGUSR1 like work.c."""
+"""Runs a few GPU operations, so that JAX preallocates its memory. Waits for SIGUSR1 like work.c."""
 
 import os
 import signal

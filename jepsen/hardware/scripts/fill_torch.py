@@ -5,6 +5,7 @@ import signal
 import threading
 
 MIB = 1 << 20
+os.environ["NCCL_SOCKET_IFNAME"] = "lo"  # NCCL listens even with a single rank
 
 released = threading.Event()
 signal.signal(signal.SIGUSR1, lambda *_: released.set())

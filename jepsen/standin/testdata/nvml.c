@@ -323,7 +323,7 @@ nvmlReturn_t nvmlDeviceGetUtilizationRates(nvmlDevice_t d, nvmlUtilization_t *ra
 	ENTER(gpu_of(d));
 	if (number(gpu_of(d), "mig", -1) >= 0)
 		return NVML_ERROR_NOT_SUPPORTED;
-	enum { PERIOD_MILLISECONDS = 200 };
+	enum { PERIOD_MILLISECONDS = 1000 };
 	rates->gpu = rates->memory = number(gpu_of(d), "utilization", 0);
 	struct context contexts[MAX_CONTEXTS];
 	for (int i = live_contexts(d, contexts) - 1; i >= 0; i--)
