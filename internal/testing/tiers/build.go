@@ -224,7 +224,7 @@ func buildOldCommits(t tier) error {
 		return err
 	}
 	if t != long {
-		commits = commits[len(commits)-1:]
+		commits = nil
 	}
 	commits = append(commits, previous)
 	for _, commit := range commits {
