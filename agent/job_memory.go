@@ -168,7 +168,7 @@ func (a *agent) dirOf(k key) string {
 }
 
 // placeRecord moves the future record of a copy to memory if a disk that the copy would write to is
-// nearly full. Otherwise the record stays where an agent of the previous release finds it.
+// nearly full. Otherwise the record stays on disk, like that of any job.
 func (a *agent) placeRecord(j *job) {
 	if j.kind != model.KindCopy {
 		return

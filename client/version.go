@@ -56,7 +56,9 @@ func (c *Client) open(ctx, life context.Context, n *node, r *call, connected fun
 	if err != nil && !rejected {
 		return nil, err
 	}
-	applied := err == nil && r.requestID != "" // a proxy has removed the guard; never report a failure
+	// An old controller applies a change if a proxy has removed the guard. That must not be reported as
+	// a failure.
+	applied := err == nil && r.requestID != ""
 	refused := n.checkVersion(r.path)
 	if refused == nil || applied {
 		return resp, err

@@ -7,7 +7,7 @@ import (
 
 // A job starts even if an earlier job that it names with --from ID has no results. The host reports
 // that, and the owner is told in a WorkNote. A job does not start if --from ID:PATH brings nothing,
-// so only stored notes and the reports of rcd 0.10.0 have a path other than ".".
+// so only stored notes have a path other than ".".
 
 const (
 	// MaxMissingPaths limits MissingPaths.First. Each path becomes a note to the job's owner, and

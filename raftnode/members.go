@@ -24,7 +24,7 @@ type Member struct {
 	Rack  string // the same; also "" if it has none
 	// TieBreaker is Config.TieBreaker, as last reported.
 	TieBreaker bool
-	// TooOld is set if this node refuses the controller because of its Build.
+	// TooOld is set if this node refuses the controller because of its version.
 	TooOld bool
 }
 

@@ -67,7 +67,7 @@ type DirectoryOrder struct {
 	// KeepsAll is set if every file that the job writes carries over to its later attempts, even
 	// outside its result paths.
 	KeepsAll bool `cbor:"4,keyasint,omitempty"`
-	// Key 5 must stay unused, because version 0.10.0 gave it another meaning.
+	// Key 5 is reserved: old agents read it as permission to delete the only copy of results.
 
 	// Pausable is set if the host must refuse the job while it pauses the submitter (see
 	// model.Job.Pausable). It is set only from feature level 11 on.

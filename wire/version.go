@@ -3,7 +3,7 @@ package wire
 import "strings"
 
 // HeaderVersion has the version of the controller that received the request, such as 0.11.0 or
-// 0.11.0-dev+794d2ba1. Controllers up to 0.10.0 do not send it.
+// 0.12.0-dev+794d2ba1. Controllers up to 0.10.0 do not send it.
 const HeaderVersion = "Rc-Version"
 
 // VersionGuard is a suffix for HeaderRequestID. Controllers that send HeaderVersion remove it. For

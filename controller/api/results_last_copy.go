@@ -28,7 +28,7 @@ func (s *server) releaseRoutes() []route {
 // releaseResults handles a host's notice that it is deleting its copy of a job's results, which leaves
 // the controllers with the only copy. It verifies twice that the controllers have the files. The first
 // check keeps a false record out of the cluster state. The second follows the record, because until
-// the record exists, a controller may evict the files, and a 0.10.0 agent relies on the answer.
+// the record exists, a controller may evict the files.
 func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRelease) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {

@@ -128,7 +128,8 @@ func open(t *testing.T, bin e2e.Binaries, commit string) *opened {
 		o.old.API[allJobs] = list
 		delete(o.old.API, fewerJobs)
 	}
-	if o.oldLevel() < command.LevelUmask { // output became private at the same level
+	const levelPrivateOutput = command.LevelUmask
+	if o.oldLevel() < levelPrivateOutput {
 		o.old.makePrivate()
 	}
 	o.token = o.old.AdminToken
