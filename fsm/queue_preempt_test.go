@@ -314,3 +314,44 @@ func BenchmarkPreempts(b *testing.B) {
 		})
 	}
 }
+
+// Each change makes a claim useless without touching its job or its device.
+func TestNoJobIsPreemptedForAClaimThatHasBecomeUseless(t *testing.T) {
+	// Its GPU is out of service, so the claiming job cannot start there.
+	longGPU := func(l *log) {
+		r := register("b", "i1", spec("long", 0, "pool", "a"))
+		l.many(r, &command.DeviceFault{Device: "b:long", Detail: "broken"})
+	}
+	for name, c := range map[string]struct{ before, change func(*log) }{
+		"a GPU for long jobs appears": {func(*log) {}, longGPU},
+		"a group gives up such a GPU": {
+			func(l *log) {
+				longGPU(l)
+				l.ok(&command.GroupSet{Name: "vision", SetMembers: true, Members: []string{"cid"}, SetHosts: true, Hosts: []string{"b"}})
+			},
+			func(l *log) { l.ok(&command.GroupRemove{Name: "vision"}) },
+		},
+	} {
+		for _, level := range []uint32{levelValidClaims - 1, levelValidClaims} {
+			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
+				l := beganAt(t, level)
+				l.ok(configured("preempt_after_ms", 10*minuteMS))
+				l.advanceMS(secondMS)
+				r := register("a", "i1", spec("short", halfHourS, "pool", "a"))
+				r.Protocol = model.ProtocolRequeue
+				l.ok(r)
+				c.before(l)
+				victim := l.occupy("a:short")[0]
+				j := l.queued(limitedTo(1, 0))
+				l.wantClaim(j, "a:short")
+
+				c.change(l)
+				stopped := l.stopVictims()
+				l.wantClaim(j)
+				if want := level < levelValidClaims; slices.Contains(stopped, victim.Number) != want {
+					t.Errorf("the jobs %v were stopped; want job %d among them: %t", stopped, victim.Number, want)
+				}
+			})
+		}
+	}
+}
