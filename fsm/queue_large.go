@@ -11,7 +11,9 @@ import (
 // Users take turns, so one user's many jobs cannot starve the others. But a large job can wait for
 // hours, and each small job that its owner starts meanwhile would send it back in the queue. A
 // large job's waiting time therefore counts from its submission, unless it is one of many similar
-// jobs.
+// jobs. That applies once its owner has no earlier job waiting for a turn.
+
+const levelOwnOrder = 12 // scheduler.Scheduler.OwnOrder
 
 // A job is one of many if its owner queued another job of the same size within batchMS, as a
 // submission loop does, or has manyJobs such jobs queued. Only the owner's newest recentJobs jobs

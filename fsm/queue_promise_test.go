@@ -336,3 +336,49 @@ func TestAPriorityAboveTheLimitOrdersOnlyTheJobsOfItsOwner(t *testing.T) {
 	l.ok(configured("max_priority", 0))
 	l.refused(command.SettingRefused, configured("fair_turns", 0))
 }
+
+// Ann's sweep fills the host. Whatever she queues behind it, Bob waits only for the running members.
+func TestAJobBehindItsOwnersSweepDelaysNoOtherUser(t *testing.T) {
+	const members = 48
+	// membersBefore returns how many members start before Bob's job.
+	membersBefore := func(t *testing.T, level, memberGPUs uint32, last []model.JobSpec) int {
+		l := beganAt(t, level)
+		l.addGPUs("h0", 4)
+		sweep := seeds(members)
+		sweep.Jobs[0].Selector, sweep.Jobs[0].Count = "vram", memberGPUs
+		l.ok(sweep)
+		for _, s := range last {
+			l.advanceMS(2 * minuteMS)
+			l.queued(s)
+		}
+		l.advanceMS(2 * minuteMS)
+		bobs := l.queued(submittedBy("bob", gpus(4, 0, 0)))
+		ended := 0
+		for l.job(bobs.Number).State == model.JobQueued {
+			l.advanceMS(minuteMS)
+			j := l.m.View().Active()[0]
+			l.ok(exited(l.running(j), "i1", 0))
+			if j.InArray() {
+				ended++
+			}
+		}
+		return ended
+	}
+	large := gpus(4, 0, 0)
+	for name, last := range map[string][]model.JobSpec{
+		"nothing": nil, "a large job": {large}, "two large jobs": {large, large}, "half a host": {gpus(2, 0, 0)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := membersBefore(t, featureLevel, 1, last); got != 4 {
+				t.Errorf("Bob waits for %d members, want 4", got)
+			}
+			// A sweep of sets has reserved the host for one more member when Bob submits his job.
+			if got := membersBefore(t, featureLevel, 2, last); got != 3 {
+				t.Errorf("Bob waits for %d members with two GPUs, want 3", got)
+			}
+		})
+	}
+	if got := membersBefore(t, levelOwnOrder-1, 1, []model.JobSpec{large}); got != members {
+		t.Errorf("at the earlier feature level, Bob waits for %d members, want %d", got, members)
+	}
+}

@@ -37,6 +37,7 @@ type oracle struct {
 	promises       bool // see Scheduler.Promises and Invisible
 	takeIdle       bool // see Scheduler.TakeIdle
 	lend           bool // see Scheduler.Lend and MembersFirst
+	ownOrder       bool // see Scheduler.OwnOrder
 	promised       uint64
 	excessPriority int8 // the levels above max_priority
 

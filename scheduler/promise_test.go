@@ -18,12 +18,14 @@ func (o *oracle) drawRules(t *rapid.T) {
 	}
 	o.takeIdle = o.promises && rapid.Bool().Draw(t, "take idle")
 	o.lend = o.promises && rapid.Bool().Draw(t, "lend")
+	o.ownOrder = o.promises && rapid.Bool().Draw(t, "own order")
 }
 
 // configure gives a new scheduler the rules of the oracle.
 func (o *oracle) configure(s *Scheduler) {
 	s.Promises, s.Invisible, s.PriorityCap = o.promises, o.promises, o.priority
 	s.TakeIdle = o.takeIdle
+	s.OwnOrder = o.ownOrder
 	s.Lend, s.MembersFirst = o.lend, o.lend
 	s.Promise(o.promised)
 }
@@ -37,15 +39,19 @@ func (o *oracle) isLarge(j *model.Job) bool {
 	return j.Large && o.turns && o.agingMS != 0 && o.priority(j) == j.Priority
 }
 
-// keepsReservation is keeps, except for smaller jobs before a large one.
+// keepsReservation is keeps, except for smaller jobs before a large one, and for a job behind
+// another one of its owner.
 func (o *oracle) keepsReservation(j *model.Job) bool {
+	if o.ownOrder && o.followsOwnJob(j) {
+		return false
+	}
 	reservedLarge := slices.ContainsFunc(o.jobs, func(k *model.Job) bool { return k.Number == o.kept.Job && o.isLarge(k) })
 	return o.keeps(j) && (o.isLarge(j) || !reservedLarge)
 }
 
-// byWait sorts jobs of the queue for the reservation: large ones by their submit, and others by their turn.
+// byWait sorts jobs of the queue for the reservation: by their turn, but without ownOrder large ones by their submit.
 func (o *oracle) byWait(queue []*model.Job) []*model.Job {
-	if !slices.ContainsFunc(queue, o.isLarge) {
+	if o.ownOrder || !slices.ContainsFunc(queue, o.isLarge) {
 		return queue
 	}
 	key := func(j *model.Job) []int64 {
@@ -59,8 +65,17 @@ func (o *oracle) byWait(queue []*model.Job) []*model.Job {
 
 // skipsTurns reports whether a job and all earlier ones of its owner skip turns.
 func (o *oracle) skipsTurns(j *model.Job) bool {
-	return !slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
-		return sameParty(k, j) && !OrderOf(j).Less(OrderOf(k)) && (!o.isLarge(k) || k.Hosts <= 1)
+	return o.maySkipTurns(j) && !o.followsOwnJob(j)
+}
+
+func (o *oracle) maySkipTurns(j *model.Job) bool {
+	return o.isLarge(j) && (o.ownOrder || j.Hosts > 1)
+}
+
+// followsOwnJob reports whether an earlier job of the same owner waits for its turn.
+func (o *oracle) followsOwnJob(j *model.Job) bool {
+	return slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
+		return sameParty(k, j) && OrderOf(k).Less(OrderOf(j)) && !o.maySkipTurns(k)
 	})
 }
 

@@ -187,6 +187,9 @@ func (s *Scheduler) updateReservation() {
 // updateFirst is updateReservation for the first reservation.
 func (s *Scheduler) updateFirst() {
 	r := &s.reserve
+	if r.reordered && s.followsOwnJob(s.turns.keeper, s.turns.reservedAt) {
+		r.stale = true
+	}
 	was := *r
 	if r.stale {
 		first := s.firstSet()
@@ -262,7 +265,7 @@ type claim struct {
 	band  *band
 	lane  *lane
 	over  bool
-	kept  bool // see turns.keeps
+	kept  bool // see Scheduler.keeps
 	turn  Turn
 }
 
@@ -277,8 +280,8 @@ func (c *claim) less(d *claim) bool {
 }
 
 // firstSet returns the first queued job that needs several devices and could run if every device of the
-// pool were free. A promised or kept job comes first, and a large one takes no turns. One over its quota comes last, and only with LargeJobs. The
-// class is nil if there is no such job.
+// pool were free. A promised or kept job comes first. One over its quota comes last, and only with
+// LargeJobs. The class is nil if there is no such job.
 func (s *Scheduler) firstSet() claim {
 	if s.promised != 0 {
 		if c := s.promisedClaim(); c.class != nil {
@@ -302,7 +305,7 @@ func (s *Scheduler) firstSet() claim {
 
 // reservingLane returns the lane of a band whose job is the first for a reservation.
 func (s *Scheduler) reservingLane(c *class, b *band) (*lane, Turn) {
-	if c.needs.large {
+	if c.needs.large && !s.OwnOrder {
 		return b.oldest()
 	}
 	return s.turns.first(b)
@@ -315,7 +318,7 @@ func (s *Scheduler) keptLane(_ *class, b *band) (*lane, Turn) {
 		return nil, Turn{}
 	}
 	i, ok := b.find(t.keeper)
-	if !ok || !t.keeps(&b.lanes[i]) {
+	if !ok || !s.keeps(&b.lanes[i]) {
 		return nil, Turn{}
 	}
 	l := &b.lanes[i]
@@ -340,7 +343,7 @@ func (s *Scheduler) firstClaim(of func(*class, *band) (*lane, Turn)) claim {
 				if l == nil {
 					continue
 				}
-				if next := (claim{c, b, l, over, s.turns.keeps(l), turn}); first.class == nil || next.less(&first) {
+				if next := (claim{c, b, l, over, s.keeps(l), turn}); first.class == nil || next.less(&first) {
 					first = next
 				}
 			}

@@ -460,6 +460,7 @@ func playTeams(t *rapid.T, seen map[string]int, yielding bool) {
 	if o.timeLimits = rapid.Bool().Draw(t, "time limits"); o.timeLimits {
 		s.UseTimeLimits()
 	}
+	o.ownOrder = rapid.Bool().Draw(t, "own order")
 	s.SkipFull()
 	o.configure(s)
 	for id := range 16 {

@@ -55,8 +55,9 @@ func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
 type Ranking struct {
 	Priority int8 // effective priority against other users, after PriorityCap
 	Large    bool // see Scheduler.isLarge
-	// SkipsTurns is set for a large multi-node job. Its waiting time counts from submission, once
-	// none of its owner's earlier jobs is waiting for a turn.
+	// SkipsTurns: the job's waiting time counts from submission, once none of its owner's earlier
+	// jobs is waiting for a turn. It equals Large with Scheduler.OwnOrder, and is otherwise set only
+	// for multi-node jobs.
 	SkipsTurns bool
 }
 
@@ -266,7 +267,7 @@ func (s *Scheduler) join(p place) {
 	l := &o.levels[i]
 	l.jobs.Load(p.order)
 	l.head, _ = l.jobs.Min()
-	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1
+	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1 || o == t.keeper
 	if p.order.Number == t.kept.Job {
 		t.keeper, t.reservedAt, t.reservedLarge = o, p.order, p.ranking.Large
 	}
@@ -311,8 +312,19 @@ func (t *turns) protects(o *owner, job Order) bool {
 // keeps reports whether the first job of a lane has precedence for the reservation. A large job did
 // not obtain the reservation through its owner's turn, so the owner's smaller jobs cannot inherit
 // it.
-func (t *turns) keeps(l *lane) bool {
-	return t.protects(l.owner, l.head) && (l.ranking.Large || !t.reservedLarge)
+func (s *Scheduler) keeps(l *lane) bool {
+	t := &s.turns
+	if !t.protects(l.owner, l.head) || s.followsOwnJob(l.owner, l.head) {
+		return false
+	}
+	return l.ranking.Large || !t.reservedLarge
+}
+
+// followsOwnJob reports whether a job competes for the reservation by its turn alone, because an
+// earlier job of its owner waits. That job may take any device that the reservation frees, so an
+// advantage would only keep other users' jobs from reserving. o is nil without fair turns.
+func (s *Scheduler) followsOwnJob(o *owner, job Order) bool {
+	return s.OwnOrder && o != nil && o.takesTurnsBefore(job)
 }
 
 // of returns the turn of a job. o is nil without fair turns.
