@@ -37,9 +37,6 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 	return hosts < int(max(j.Hosts, 1))
 }
 
-// levelTimeLimits is the feature level of the rules for jobs without a time limit.
-const levelTimeLimits = 11
-
 // mayUse is canUse without the GPUs that are kept for jobs with a time limit.
 func (x *checker) mayUse(v *fsm.View, j *model.Job, d *model.Device) bool {
 	return x.canUse(j, d) && !x.skipsAsShort(v, j, d)
@@ -49,7 +46,7 @@ func (x *checker) mayUse(v *fsm.View, j *model.Job, d *model.Device) bool {
 // GPUs could run the job if they were free and in service.
 func (x *checker) skipsAsShort(v *fsm.View, j *model.Job, d *model.Device) bool {
 	isShort := func(d *model.Device) bool { return exceeds(d, 3601) && !d.IsSlot() }
-	if v.FeatureLevel() < levelTimeLimits || j.RuntimeRequested || j.Pinned != "" || !isShort(d) {
+	if j.RuntimeRequested || j.Pinned != "" || !isShort(d) {
 		return false
 	}
 	parsed := x.selectorOf(j)
@@ -75,7 +72,7 @@ func (x *checker) skipsAsShort(v *fsm.View, j *model.Job, d *model.Device) bool 
 
 // shortens reports whether a job would inherit a shorter time limit from d than from these devices.
 func shortens(v *fsm.View, j *model.Job, d *model.Device, devices []string) bool {
-	if v.FeatureLevel() < levelTimeLimits || j.RuntimeRequested || d.MaxRuntimeS == 0 {
+	if j.RuntimeRequested || d.MaxRuntimeS == 0 {
 		return false
 	}
 	return !slices.ContainsFunc(devices, func(id string) bool { return exceeds(v.Device(id), d.MaxRuntimeS+1) })

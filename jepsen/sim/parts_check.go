@@ -55,8 +55,6 @@ func (s *step) parts() {
 			s.fail("law 1: %s has lease %d, and %s has lease %d on the same GPU", d.ID, d.Lease, leased[0].ID, leased[0].Lease)
 		case len(leased) == 0 && d.BlockedBy != "":
 			s.fail("law 6: %s waits for %s, but no other division of its GPU has a lease", d.ID, d.BlockedBy)
-		case isPart(d.ID) && s.now.FeatureLevel() < command.LevelParts:
-			s.fail("part %s exists at feature level %d", d.ID, s.now.FeatureLevel())
 		case len(leased) > 0 && s.old.Device(d.ID) == nil:
 			s.w.count("new " + kindOf(d.ID) + " waits for a lease on a " + kindOf(leased[0].ID))
 		}
@@ -65,9 +63,6 @@ func (s *step) parts() {
 		if was := s.old.Job(j.Number); was == nil || was.Lease != j.Lease {
 			s.placedWithParts(j)
 		}
-	}
-	if has(s, func(b *command.AgentRegister) bool { return b.OnlyParts }) {
-		s.w.count("parts added when the level rose")
 	}
 }
 
@@ -174,7 +169,7 @@ func names(device string, d *model.Device) bool {
 func (w *World) finalDivision(h *host, gpu string) {
 	v := w.checker.last
 	want := model.DeviceID(h.name, gpu)
-	if parts := h.partNames(gpu); parts != nil && v.FeatureLevel() >= command.LevelParts {
+	if parts := h.partNames(gpu); parts != nil {
 		want = model.DeviceID(h.name, parts[0])
 	}
 	if stale := overlapping(v.Devices(), want); len(stale) > 0 {
