@@ -147,9 +147,9 @@ func TestARepeatedJobThatNeedsOtherDevicesTakesNoneOver(t *testing.T) {
 }
 
 // The host of rank 0 is lost before it has its order. The entry that notices this frees the device of
-// rank 1, and places the job on it again.
+// rank 1, and places the job elsewhere.
 func TestRanksWithoutAnOrderArePlacedAgainAtOnce(t *testing.T) {
-	onFleet(t, []int{1, 1, 1}, func(w *World) {
+	onFleet(t, []int{1, 1, 1, 1}, func(w *World) {
 		h := w.hosts[0]
 		h.cut(time.Hour)
 		h.dropped(h.session)
@@ -158,6 +158,7 @@ func TestRanksWithoutAnOrderArePlacedAgainAtOnce(t *testing.T) {
 		if host := w.job(n).Host; host != h.name {
 			w.fail("rank 0 is on %q, want %s", host, h.name)
 		}
+		w.clients.send(&command.HostDrain{Host: w.job(n + 1).Host, By: "root"})
 		w.until("the job has left the host", func() bool { return w.job(n).Host != h.name })
 		if j := w.job(n); !j.State.Active() || j.Attempt != 0 {
 			w.fail("the job is %s in attempt %d", j.State, j.Attempt)
@@ -171,9 +172,7 @@ func TestTheFirstReportOfAnEntryDecidesWhyAJobReturns(t *testing.T) {
 		second := w.hosts[1]
 		second.setDefects(defects{noAccount: "ann"})
 		second.frozen = w.now + time.Minute
-		s := endlessOnTwoHosts()
-		s.Retries = 1
-		n := w.queued(s)
+		n := w.queued(endlessOnTwoHosts())
 		w.until("rank 1 has its order", func() bool { return len(second.stuck) > 0 })
 		w.finish(n+1, func(h *host, _ model.JobRef) {
 			h.frozen = w.now
@@ -205,17 +204,22 @@ func TestARankOfARefusedJobOutlastsThePruningOfTheFirst(t *testing.T) {
 
 // A job waits for a full disk, which is repaired only when the faults end.
 func TestAJobStartsWhenTheDefectsOfItsHostEnd(t *testing.T) {
+	var job func() *model.Job
 	err := scenario(2, "", func(w *World) {
 		h := w.hosts[0]
 		h.setDefects(defects{full: true})
 		r := w.pin(w.device(h))
 		w.Run(10 * time.Second)
-		if j := w.job(r.jobs[0]); j.State != model.JobQueued || j.Refusals == 0 {
+		job = func() *model.Job { return w.job(r.jobs[0]) }
+		if j := job(); j.State != model.JobQueued || j.Refusals == 0 {
 			w.fail("the job is %s after %d refusals", j.State, j.Refusals)
 		}
 	})
 	if err != nil {
-		t.Error(err)
+		t.Fatal(err)
+	}
+	if j := job(); j.StartUptimeMS == 0 {
+		t.Errorf("the job is %s, and has never started", j.State)
 	}
 }
 
@@ -229,7 +233,7 @@ func TestALeaseThatOutlastsItsAttemptMayExceedALimit(t *testing.T) {
 	onFleet(t, []int{1, 1}, func(w *World) {
 		s := endlessOnTwoHosts()
 		s.Retries = 1
-		n := w.running(s)
+		n := w.running(s) + 1
 		lease := w.job(n).Lease
 		w.running(model.JobSpec{Hold: n, Of: n, Command: []string{endless}, Submitter: "ann"})
 		w.limitAnn(0)
