@@ -403,3 +403,19 @@ func TestALastCopyStaysUntilItIsFetched(t *testing.T) {
 		w.until("the fetched copy is evicted", func() bool { return last.gone })
 	})
 }
+
+// One entry returns the job to the queue, binds it to its files and places it again.
+func TestARequeuedJobContinuesOnAHostThatPausesItsOwner(t *testing.T) {
+	onFleet(t, []int{1}, func(w *World) {
+		s := endlessOn("h1:gpu0")
+		s.Results = []string{"."}
+		n := w.running(s)
+		w.hosts[0].setDefects(defects{hoarder: "ann", reported: true})
+		w.until("the host pauses ann", func() bool { return len(w.checker.last.Device("h1:gpu0").PausedUsers()) > 0 })
+		w.clients.send(&command.JobRequeue{Job: n, By: "root", Admin: true})
+		w.until("the job returns", func() bool { return w.job(n).Attempt == 1 })
+		if j := w.job(n); j.Host != "h1" {
+			w.fail("the job is %s on %q", j.State, j.Host)
+		}
+	})
+}
