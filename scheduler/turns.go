@@ -267,7 +267,7 @@ func (s *Scheduler) join(p place) {
 	l := &o.levels[i]
 	l.jobs.Load(p.order)
 	l.head, _ = l.jobs.Min()
-	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1 || o == t.keeper
+	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1 || (s.OwnOrder && o == t.keeper)
 	if p.order.Number == t.kept.Job {
 		t.keeper, t.reservedAt, t.reservedLarge = o, p.order, p.ranking.Large
 	}
