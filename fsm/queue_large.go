@@ -11,7 +11,7 @@ import (
 // Users take turns, so one user's many jobs cannot starve the others. But a large job can wait for
 // hours, and each small job that its owner starts meanwhile would send it back in the queue. A
 // large job's waiting time therefore counts from its submission, unless it is one of many similar
-// jobs. That applies once its owner has no earlier job waiting for a turn.
+// jobs. That applies once its owner's earlier, smaller jobs have started.
 
 const levelOwnOrder = 12 // scheduler.Scheduler.OwnOrder
 

@@ -20,15 +20,14 @@ import (
 // lineKey is a queued job's index key. It includes everything that affects queue order, so counting
 // the jobs ahead reads no job rows.
 type lineKey struct {
-	party     string // see scheduler.PartyOf
-	order     scheduler.Order
-	target    string // the named devices, or the selector
-	devices   int32  // total devices or CPU slots across all hosts
-	priority  int8
-	pinned    bool
-	byAdmin   bool // model.Job.AdminPriority
-	large     bool // model.Job.Large
-	multiNode bool
+	party      string // see scheduler.PartyOf
+	order      scheduler.Order
+	target     string // the named devices, or the selector
+	devices    int32  // total devices or CPU slots across all hosts
+	priority   int8
+	pinned     bool
+	byAdmin    bool // model.Job.AdminPriority
+	skipsTurns bool
 }
 
 // Less sorts by party first.
@@ -41,9 +40,7 @@ func (k lineKey) Less(l lineKey) bool {
 
 func lineKeyOf(j *model.Job) lineKey {
 	k := lineKey{party: scheduler.PartyOf(j), order: scheduler.OrderOf(j), target: j.Selector, devices: int32(j.PerHost() * int(max(j.Hosts, 1))), priority: j.Priority}
-	k.byAdmin = j.AdminPriority
-	k.large = j.Large
-	k.multiNode = j.Hosts > 1
+	k.byAdmin, k.skipsTurns = j.AdminPriority, j.Large && j.Hosts > 1
 	if j.Pinned != "" {
 		k.target, k.pinned = j.Pinned, true
 	}
@@ -53,8 +50,7 @@ func lineKeyOf(j *model.Job) lineKey {
 // rankingOf returns the scheduler ranking for k's job, with its priority capped by max_priority.
 func (v *View) rankingOf(k *lineKey) scheduler.Ranking {
 	priority := capped(k.priority, k.byAdmin, v.settings.PriorityLimit())
-	large := k.large && v.settings.AgingMS != 0 && priority == k.priority
-	return scheduler.Ranking{Priority: priority, SkipsTurns: large && (k.multiNode || v.meta.Feature >= levelOwnOrder)}
+	return scheduler.Ranking{Priority: priority, SkipsTurns: k.skipsTurns && v.settings.AgingMS != 0 && priority == k.priority}
 }
 
 // indexQueue updates View.lines or, without fair_turns, View.queue. old is nil for a new row, now

@@ -7,10 +7,8 @@ import (
 
 func TestWhyDoesNotPutAnEarlierTurnBeforeThePromisedJob(t *testing.T) {
 	l := began(t)
-	l.addGPUs("box", 4) // so that two GPUs are no large job, which would skip turns
+	l.addGPUs("box", 2)
 	first, second := l.queued(gpus(1, 0, 7200)), l.queued(gpus(1, 0, 7200))
-	l.queued(gpus(1, 0, 3*hourS))
-	l.queued(gpus(1, 0, 3*hourS))
 	promised := l.queued(gpus(2, 0, 7200))
 	l.queued(ofBob(gpus(2, 0, 7200))) // has the earlier turn, because bob holds nothing
 	for _, r := range l.m.View().WaitingAt(promised.Number, 0) {

@@ -49,13 +49,13 @@ func (o *oracle) keepsReservation(j *model.Job) bool {
 	return o.keeps(j) && (o.isLarge(j) || !reservedLarge)
 }
 
-// byWait sorts jobs of the queue for the reservation: by their turn, but without ownOrder large ones by their submit.
+// byWait sorts jobs of the queue for the reservation: by their turn, or by their submit if countsFullWait.
 func (o *oracle) byWait(queue []*model.Job) []*model.Job {
-	if o.ownOrder || !slices.ContainsFunc(queue, o.isLarge) {
+	if !slices.ContainsFunc(queue, o.isLarge) {
 		return queue
 	}
 	key := func(j *model.Job) []int64 {
-		if o.isLarge(j) {
+		if o.countsFullWait(j) {
 			return []int64{j.QueueAtMS, j.QueueAtMS, int64(j.Number)}
 		}
 		return append(o.turn(j), j.QueueAtMS, int64(j.Number))
@@ -65,17 +65,20 @@ func (o *oracle) byWait(queue []*model.Job) []*model.Job {
 
 // skipsTurns reports whether a job and all earlier ones of its owner skip turns.
 func (o *oracle) skipsTurns(j *model.Job) bool {
-	return o.maySkipTurns(j) && !o.followsOwnJob(j)
+	return !slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
+		return sameParty(k, j) && !OrderOf(j).Less(OrderOf(k)) && (!o.isLarge(k) || k.Hosts <= 1)
+	})
 }
 
-func (o *oracle) maySkipTurns(j *model.Job) bool {
-	return o.isLarge(j) && (o.ownOrder || j.Hosts > 1)
+// countsFullWait reports whether a job competes for the reservation by its submit.
+func (o *oracle) countsFullWait(j *model.Job) bool {
+	return o.isLarge(j) && (!o.ownOrder || !o.followsOwnJob(j))
 }
 
-// followsOwnJob reports whether an earlier job of the same owner waits for its turn.
+// followsOwnJob reports whether the same owner has an earlier job that is not large.
 func (o *oracle) followsOwnJob(j *model.Job) bool {
 	return slices.ContainsFunc(o.jobs, func(k *model.Job) bool {
-		return sameParty(k, j) && OrderOf(k).Less(OrderOf(j)) && !o.maySkipTurns(k)
+		return sameParty(k, j) && OrderOf(k).Less(OrderOf(j)) && !o.isLarge(k)
 	})
 }
 

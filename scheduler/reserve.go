@@ -305,8 +305,8 @@ func (s *Scheduler) firstSet() claim {
 
 // reservingLane returns the lane of a band whose job is the first for a reservation.
 func (s *Scheduler) reservingLane(c *class, b *band) (*lane, Turn) {
-	if c.needs.large && !s.OwnOrder {
-		return b.oldest()
+	if c.needs.large {
+		return s.firstLarge(b)
 	}
 	return s.turns.first(b)
 }

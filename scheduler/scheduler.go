@@ -99,8 +99,8 @@ type Scheduler struct {
 	Lend bool
 	// MembersFirst: the rules of guests.go apply. Set it before the first job.
 	MembersFirst bool
-	// OwnOrder: a job has no advantage for the reservation while an earlier job of its owner waits for a
-	// turn. Otherwise, any large job skips turns; see Ranking. Set it before the first job.
+	// OwnOrder: a job has no advantage for the reservation while its owner has an earlier job queued
+	// that is not large. Set it before the first job.
 	OwnOrder bool
 	// PriorityCap returns what a priority counts against other users; nil: all of it. Set it before the first job.
 	PriorityCap func(*model.Job) int8
@@ -232,7 +232,7 @@ func (s *Scheduler) placeOf(j *model.Job) place {
 
 func (s *Scheduler) rankingOf(j *model.Job) Ranking {
 	large := s.isLarge(j)
-	return Ranking{Priority: s.priorityOf(j), Large: large, SkipsTurns: large && (s.OwnOrder || j.Hosts > 1)}
+	return Ranking{Priority: s.priorityOf(j), Large: large, SkipsTurns: large && j.Hosts > 1}
 }
 
 func (s *Scheduler) priorityOf(j *model.Job) int8 {

@@ -55,22 +55,25 @@ func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
 type Ranking struct {
 	Priority int8 // effective priority against other users, after PriorityCap
 	Large    bool // see Scheduler.isLarge
-	// SkipsTurns: the job's waiting time counts from submission, once none of its owner's earlier
-	// jobs is waiting for a turn. It equals Large with Scheduler.OwnOrder, and is otherwise set only
-	// for multi-node jobs.
+	// SkipsTurns is set for a large multi-node job. Its waiting time counts from submission, once
+	// none of its owner's earlier jobs is waiting for a turn.
 	SkipsTurns bool
 }
 
-// oldest returns the lane containing the band's earliest job, and the turn that the job would have
-// if its wait counted from submission.
-func (b *band) oldest() (*lane, Turn) {
-	first := &b.lanes[0]
+// firstLarge returns the lane whose job comes first for a reservation in a band of large jobs, and
+// that job's turn. A job's wait counts from submission, unless followsOwnJob applies.
+func (s *Scheduler) firstLarge(b *band) (first *lane, turn Turn) {
 	for i := range b.lanes {
-		if l := &b.lanes[i]; l.head.Less(first.head) {
-			first = l
+		l := &b.lanes[i]
+		at := Turn{l.head.At, l.head}
+		if s.followsOwnJob(l.owner, l.head) {
+			at = s.turns.of(l.owner, l.head, l.ranking)
+		}
+		if first == nil || at.Before(turn) {
+			first, turn = l, at
 		}
 	}
-	return first, Turn{first.head.At, first.head}
+	return first, turn
 }
 
 // Kept records which job holds the reservation under fair turns, and its party's standing when it
@@ -283,12 +286,14 @@ func (s *Scheduler) leave(p place) {
 	}
 	i, _ := o.find(p.ranking)
 	l := &o.levels[i]
-	skips := func(other level) bool { return other.SkipsTurns }
+	waitsForThis := func(other level) bool {
+		return other.SkipsTurns && !l.SkipsTurns || s.OwnOrder && other.Large && !l.Large
+	}
 	mayDelayOthers := func() bool {
 		if i < len(o.levels)-1 {
 			return true // later jobs with a higher ranking cannot pass this one
 		}
-		return !l.SkipsTurns && slices.ContainsFunc(o.levels, skips)
+		return slices.ContainsFunc(o.levels, waitsForThis)
 	}
 	if l.head == p.order && mayDelayOthers() {
 		t.advanced, s.reserve.reordered = true, true
@@ -320,11 +325,14 @@ func (s *Scheduler) keeps(l *lane) bool {
 	return l.ranking.Large || !t.reservedLarge
 }
 
-// followsOwnJob reports whether a job competes for the reservation by its turn alone, because an
-// earlier job of its owner waits. That job may take any device that the reservation frees, so an
-// advantage would only keep other users' jobs from reserving. o is nil without fair turns.
+// followsOwnJob reports whether a job competes for the reservation by its turn alone, because its owner
+// has an earlier job queued that is not large. That job may take any device that the reservation frees,
+// so an advantage would only keep other users' jobs from reserving. o is nil without fair turns.
 func (s *Scheduler) followsOwnJob(o *owner, job Order) bool {
-	return s.OwnOrder && o != nil && o.takesTurnsBefore(job)
+	if !s.OwnOrder || o == nil {
+		return false
+	}
+	return slices.ContainsFunc(o.levels, func(l level) bool { return !l.Large && l.head.Less(job) })
 }
 
 // of returns the turn of a job. o is nil without fair turns.
