@@ -419,3 +419,19 @@ func TestARequeuedJobContinuesOnAHostThatPausesItsOwner(t *testing.T) {
 		}
 	})
 }
+
+func TestAJobThatCannotGetItsFilesOnAForeignHostIsCanceled(t *testing.T) {
+	onFleet(t, []int{1}, func(w *World) {
+		busy := w.running(endlessOn("h1:gpu0"))
+		s := endlessOn("h1:gpu0")
+		s.Files = true
+		n := w.queued(s)
+		w.finish(busy, exits(0))
+		w.until("the job has the device", func() bool { return w.job(n).State == model.JobAssigned })
+		w.clients.leader().propose(&command.GroupSet{Name: "vision", SetMembers: true, Members: []string{"bob"}, SetHosts: true, Hosts: []string{"h1"}}, nil)
+		w.until("the job has ended", func() bool { return w.job(n).State.Terminal() })
+		if j := w.job(n); j.StartUptimeMS != 0 {
+			w.fail("the job has started")
+		}
+	})
+}
