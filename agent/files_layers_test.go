@@ -10,6 +10,7 @@ import (
 
 	"rcd/agent/transfer"
 	"rcd/agent/workdir"
+	"rcd/internal/testing/await"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -50,6 +51,24 @@ func (a *agent) resultsOf(t *testing.T, number uint64) string {
 		}
 	}
 	return strings.Join(all, " ")
+}
+
+// A lease can end in the table while its job runs, and the next attempt can get another GPU of the host.
+func TestAnAttemptWaitsForTheEarlierOneOnAnotherDevice(t *testing.T) {
+	marks := t.TempDir()
+	a := newTestAgent(t, testConfig(dataDir(t), newControl(t)))
+	serveResults(a, &resultsServer{})
+	first := withResults(1, 1, "trap 'sleep 0.5; echo first >ckpt; exit' TERM; : >"+marks+"/up; while :; do sleep 0.01 || :; done")
+	a.Order(t.Context(), first)
+	await.True(t, "its trap", func() bool { return exists(marks, "up") })
+	second := withResults(1, 2, "echo second >ckpt")
+	second.Start.Devices, second.Start.Workdir.Reuse = []string{"box:gpu1"}, true
+	a.Order(t.Context(), order(wire.OrderKill, 1, 1))
+	dir := a.succeed(t, second, model.Prepared{Reused: true})
+	a.awaitOutcome(t, key{1, 1})
+	if got := read(t, dir, "ckpt"); got != "second\n" {
+		t.Errorf("the checkpoint is %q, want that of the second attempt", got)
+	}
 }
 
 func TestAJobContinuesWithItsResultsOnEachHost(t *testing.T) {
