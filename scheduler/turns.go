@@ -287,7 +287,9 @@ func (s *Scheduler) leave(p place) {
 	i, _ := o.find(p.ranking)
 	l := &o.levels[i]
 	waitsForThis := func(other level) bool {
-		return other.SkipsTurns && !l.SkipsTurns || s.OwnOrder && other.Large && !l.Large
+		onlyOtherSkips := other.SkipsTurns && !l.SkipsTurns
+		onlyOtherIsLarge := other.Large && !l.Large
+		return onlyOtherSkips || (s.OwnOrder && onlyOtherIsLarge)
 	}
 	mayDelayOthers := func() bool {
 		if i < len(o.levels)-1 {

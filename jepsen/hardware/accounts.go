@@ -37,7 +37,8 @@ func runInNamespace(ctx context.Context, o options) (code int, err error) {
 	} else if err != nil {
 		return exitNotRun, err
 	}
-	if err := cmd.Wait(); !cmd.ProcessState.Exited() {
+	err = cmd.Wait()
+	if !cmd.ProcessState.Exited() {
 		return exitNotRun, err
 	}
 	return cmd.ProcessState.ExitCode(), nil

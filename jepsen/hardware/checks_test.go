@@ -109,7 +109,8 @@ func TestAnInterruptLeavesNothingBehind(t *testing.T) {
 	})
 	must(t, cmd.Process.Signal(syscall.SIGINT))
 	rest, _ := io.ReadAll(stdout)
-	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != exitNotRun || strings.Contains(string(rest), string(failed)) {
+	_ = cmd.Wait() // the exit code has the result
+	if cmd.ProcessState.ExitCode() != exitNotRun || strings.Contains(string(rest), string(failed)) {
 		t.Errorf("after an interrupt: %v, want the exit code %d and no failure:\n%s", cmd.ProcessState, exitNotRun, rest)
 	}
 	m.wantClean()
