@@ -43,6 +43,7 @@ func reservations(v *fsm.View) (all []scheduler.Reservation) {
 type share struct {
 	job     *model.Job // its first rank
 	devices []string
+	left    []string // those of devices that only jobs inside an earlier attempt still have
 }
 
 // shares returns what the ordinary jobs of a user have, by their numbers.
@@ -50,7 +51,8 @@ func (x *checker) shares(v *fsm.View, user string) map[uint64]share {
 	shares := map[uint64]share{}
 	add := func(j *model.Job, devices []string) {
 		if j.Submitter == user && !j.Preemptible && len(devices) > 0 {
-			shares[j.FirstRank()] = share{j, slices.Concat(shares[j.FirstRank()].devices, devices)}
+			had := shares[j.FirstRank()]
+			shares[j.FirstRank()] = share{j, slices.Concat(had.devices, devices), had.left}
 		}
 	}
 	for _, l := range v.Leases() {
@@ -59,10 +61,15 @@ func (x *checker) shares(v *fsm.View, user string) map[uint64]share {
 			continue
 		}
 		j := *x.rows[job]
-		if l.Jobs[0] != job { // only jobs inside it are left, which are no service
+		onlyInside := l.Jobs[0] != job
+		if onlyInside { // those jobs are no service
 			j.Serves = nil
 		}
 		add(&j, l.Devices)
+		if s, added := shares[j.FirstRank()]; added && onlyInside {
+			s.left = slices.Concat(s.left, l.Devices)
+			shares[j.FirstRank()] = s
+		}
 	}
 	for _, d := range v.Devices() {
 		if j := v.Job(d.ClaimedBy); j != nil {
@@ -248,7 +255,7 @@ func (r rules) exceeded(others map[uint64]share, j *model.Job, devices int) bool
 		return false
 	}
 	has := counted(others)
-	next := share{job: j}
+	next := share{job: j, devices: slices.Clone(others[j.Number].left)} // a new attempt does not replace these
 	for i := range devices {
 		next.devices = append(next.devices, fmt.Sprint("next", i))
 	}
