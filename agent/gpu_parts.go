@@ -8,6 +8,7 @@ import (
 	"rcd/agent/gpu"
 	"rcd/agent/shim"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/jaxalloc"
 	"rcd/internal/jobenv/torchalloc"
 	"rcd/model"
 )
@@ -81,12 +82,12 @@ func (a *agent) addMemoryVariables(j *job, spec *shim.Spec) {
 	}
 	set("TF_FORCE_GPU_ALLOW_GROWTH", "true")
 
-	if _, has := spec.Env[shim.JAXFractionEnv]; !has {
-		set(shim.OldJAXFractionEnv, fraction)
-	} else if !isOwn(shim.OldJAXFractionEnv) { // JAX refuses both together
-		delete(spec.Env, shim.OldJAXFractionEnv)
-		delete(defaults, shim.OldJAXFractionEnv)
-		set(shim.JAXFractionEnv, fraction)
+	if _, has := spec.Env[jaxalloc.Env]; !has {
+		set(jaxalloc.OldEnv, fraction)
+	} else if !isOwn(jaxalloc.OldEnv) { // JAX refuses both together
+		delete(spec.Env, jaxalloc.OldEnv)
+		delete(defaults, jaxalloc.OldEnv)
+		set(jaxalloc.Env, fraction)
 	}
 
 	// The capped value contains the job's own options, but must not reach another GPU. So it is recorded

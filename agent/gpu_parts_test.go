@@ -366,6 +366,50 @@ func TestEachPyTorchReadsTheOptionsOfAJobOnAPart(t *testing.T) {
 	}
 }
 
+func TestAScriptOnAPartNeverHasBothVariablesOfJAX(t *testing.T) {
+	t.Parallel()
+	h := newDividedHost(t)
+	for i, c := range []struct{ script, want string }{
+		{"export XLA_CLIENT_MEM_FRACTION=0.1", "XLA_CLIENT_MEM_FRACTION=0.1"},
+		{"export XLA_PYTHON_CLIENT_MEM_FRACTION=0.1", "XLA_PYTHON_CLIENT_MEM_FRACTION=0.1"},
+		{"# export XLA_CLIENT_MEM_FRACTION=0.1", "XLA_CLIENT_MEM_FRACTION=0.233"},
+	} {
+		dir := t.TempDir()
+		if err := os.WriteFile(dir+"/run.sh", []byte(c.script+"\nenv | grep ^XLA_ >seen"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n := uint64(i + 1)
+		o := order(wire.OrderStart, n, n, "/bin/sh", "run.sh")
+		o.Start.Cwd = dir
+		h.startOn(fmt.Sprintf("gpu0-%dof4", n), o)
+		h.awaitOutcome(t, key{n, n})
+		if got, _ := os.ReadFile(dir + "/seen"); string(got) != c.want+"\n" {
+			t.Errorf("after %q, the job has %q, want %q", c.script, got, c.want)
+		}
+	}
+}
+
+func TestACommandInsideAJobOnAPartInheritsItsPyTorchOptions(t *testing.T) {
+	t.Parallel()
+	h := newDividedHost(t)
+	outer := order(wire.OrderStart, 1, 1, "sleep", "600")
+	outer.Start.Env = map[string]string{"PYTORCH_CUDA_ALLOC_CONF": "a:1"}
+	h.startOn("gpu0-1of4", outer)
+	h.startOn("gpu0-1of4", insideOrder(wire.OrderStart, 2, "true"))
+	h.awaitOutcome(t, key{2, 1})
+	env := h.handleOf(key{2, 1}).Spec().Env
+	for name, want := range map[string]string{
+		"PYTORCH_ALLOC_CONF":  "a:1,per_process_memory_fraction:0.233",
+		"RC_MOVED_ALLOC_CONF": "PYTORCH_CUDA_ALLOC_CONF=a:1", // for PyTorch before 2.10
+	} {
+		if env[name] != want {
+			t.Errorf("%s is %q, want %q", name, env[name], want)
+		}
+	}
+	h.Order(t.Context(), order(wire.OrderKill, 1, 1))
+	h.awaitOutcome(t, key{1, 1})
+}
+
 func TestAPartHasItsFractionOfTheShareOfItsGPU(t *testing.T) {
 	t.Parallel()
 	h := newDividedHost(t)

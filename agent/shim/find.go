@@ -87,6 +87,7 @@ func (f *finder) find() (notice string, err error) {
 			notice += fmt.Sprintf("rc: Python environment %s is not accessible on the host; the job uses the host's Python\n", f.ClientVenv)
 		}
 	}
+	f.followScriptsForJAX()
 	return notice, nil
 }
 

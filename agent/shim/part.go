@@ -10,7 +10,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
-	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/jaxalloc"
 	"rcd/internal/jobenv/torchalloc"
 )
 
@@ -74,23 +74,21 @@ func followImageForPyTorch(env map[string]string, image container.Image) {
 	}
 }
 
-// JAX reads its share of a GPU's memory from one of these variables, and refuses to start with both.
-// Only recent versions know JAXFractionEnv.
-const (
-	JAXFractionEnv    = "XLA_CLIENT_MEM_FRACTION"
-	OldJAXFractionEnv = "XLA_PYTHON_CLIENT_MEM_FRACTION"
-)
+// followScriptsForJAX gives JAX's cap the name that the job's scripts use.
+func (f *finder) followScriptsForJAX() {
+	jaxalloc.FollowScripts(f.Env, strings.Join(f.Command, " "), func(name string) string {
+		f.waitFor("a script of the job")
+		if !filepath.IsAbs(name) {
+			name = filepath.Join(f.Cwd, name)
+		}
+		source, _ := f.volumeSource(f.inDirectory(name))
+		return source
+	})
+}
 
-// followImageForJAX moves rc's value to JAXFractionEnv if the image sets that variable. Otherwise the
-// container would have both variables.
+// followImageForJAX gives JAX's cap the name that the image uses.
 func followImageForJAX(env map[string]string, image container.Image) {
-	defaults, value := hostenv.In(env), env[OldJAXFractionEnv]
-	inImage := slices.ContainsFunc(image.Env, func(entry string) bool { return strings.HasPrefix(entry, JAXFractionEnv+"=") })
-	if !inImage || !defaults.Has(OldJAXFractionEnv, value) {
-		return
+	if slices.ContainsFunc(image.Env, func(entry string) bool { return strings.HasPrefix(entry, jaxalloc.Env+"=") }) {
+		jaxalloc.Rename(env)
 	}
-	delete(env, OldJAXFractionEnv)
-	delete(defaults, OldJAXFractionEnv)
-	env[JAXFractionEnv], defaults[JAXFractionEnv] = value, value
-	defaults.Record(env)
 }

@@ -7,6 +7,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/jaxalloc"
 	"rcd/internal/jobenv/torchalloc"
 	"rcd/model"
 )
@@ -65,8 +66,8 @@ func TestJAXGetsOnlyTheVariableOfItsImage(t *testing.T) {
 		hostenv.Defaults{name: "0.2"}.Record(env)
 		return env
 	}
-	for inImage, want := range map[string]string{JAXFractionEnv: JAXFractionEnv, "OTHER": OldJAXFractionEnv} {
-		env := withHosts(OldJAXFractionEnv)
+	for inImage, want := range map[string]string{jaxalloc.Env: jaxalloc.Env, "OTHER": jaxalloc.OldEnv} {
+		env := withHosts(jaxalloc.OldEnv)
 		followImageForJAX(env, container.Image{Env: []string{inImage + "=0.9"}})
 		if !maps.Equal(env, withHosts(want)) {
 			t.Errorf("with %s in the image: %v, want only %s", inImage, env, want)

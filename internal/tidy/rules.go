@@ -158,6 +158,7 @@ var layers = map[string]int{
 
 	"internal/jobenv/condameta":   0,
 	"internal/jobenv/hostenv":     0,
+	"internal/jobenv/jaxalloc":    1,
 	"internal/jobenv/lastline":    0,
 	"internal/jobenv/packagelist": 0,
 	"internal/jobenv/pipformat":   0,

@@ -59,5 +59,6 @@ func checkPartJAX(t *trial) string {
 		t.skip("requires JAX with CUDA support")
 	}
 	spare := t.survive(t.submit(ann, onPart+"--sync . --", python, "fill_jax.py"))
+	t.survive(t.submit(ann, onPart+"--sync . -- env XLA_CLIENT_MEM_FRACTION=0.1", python, "fill_jax.py"))
 	return fmt.Sprintf("JAX %s preallocated its cap, %d MiB below the part's limit", version, spare)
 }

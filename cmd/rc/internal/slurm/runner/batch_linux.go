@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/cli/failure"
+	"rcd/internal/jobenv/jaxalloc"
 	"rcd/internal/jobenv/lastline"
 	"rcd/model"
 )
@@ -58,6 +59,7 @@ func (c *Process) RunScript(ctx context.Context) error {
 	if env["PWD"], err = b.enterDir(hosts[0]); err != nil {
 		return err
 	}
+	jaxalloc.FollowScripts(env, string(b.Script), filepath.Clean)
 	if b.Umask != nil && host["USER"] == b.User { // with the mask 077, another account would hide the output
 		syscall.Umask(*b.Umask)
 	}

@@ -1,13 +1,16 @@
 package runner
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/jaxalloc"
 )
 
 // ofTaskHost reports whether tasks get a variable from their own host, and never from srun.
@@ -38,6 +41,7 @@ func (s *stepStart) environment(host variables, bin string, localID int) variabl
 		}
 	}
 	env.useDefaultsOf(host)
+	jaxalloc.FollowScripts(env, string(bytes.Join(s.Command, []byte(" "))), filepath.Clean)
 	hostenv.UseSetupOf(host, env, env[hostenv.SetupEnv])
 	env.setHostname()
 	if gpus := s.gpus(host); gpus != "" {
