@@ -77,7 +77,7 @@ func (c *Controller) Read(ctx context.Context, o api.ReadOptions) (*fsm.View, ap
 		return nil, api.ReadInfo{}, err
 	}
 	view := c.machine.View()
-	info := api.ReadInfo{Leader: c.Leader().ID, Now: c.now(view)}
+	info := api.ReadInfo{Leader: c.Leader().ID, Now: c.now(view), Unopened: c.unopenedJobs()}
 	if o.Contacts {
 		info.Contacts, _ = c.contactAges(view)
 		info.Through, info.Clocks = c.hostsThrough(), c.hostClocks()

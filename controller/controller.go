@@ -66,12 +66,14 @@ type Controller struct {
 	// nonVoters contains what each controller without a vote waits for, as last reported by the
 	// leader. Never nil.
 	nonVoters atomic.Pointer[map[string]string]
-	webhooks  *webhook.Sender
-	findings  func(context.Context) (api.Findings, error)
-	copier    *copying.Copier
-	bundles   *bundling.Keeper
-	metrics   *measurements
-	opened    chan struct{} // closed when node is set
+	// unopened is the leader's last peer.ContactAnswer.Unopened.
+	unopened atomic.Pointer[map[string][]wire.UnopenedJob]
+	webhooks *webhook.Sender
+	findings func(context.Context) (api.Findings, error)
+	copier   *copying.Copier
+	bundles  *bundling.Keeper
+	metrics  *measurements
+	opened   chan struct{} // closed when node is set
 
 	reads      *api.Reads
 	starvation starvation

@@ -43,6 +43,7 @@ func (c *Controller) Contacts(_ context.Context, report peer.ContactReport) (pee
 		response.Copies = c.copier.Lengths()
 	}
 	response.Loads = c.hub.GPULoads(report.LoadsOf)
+	response.Unopened = c.hub.Unopened()
 	response.Storage = c.storageOf(report.StorageOf)
 	for node, r := range c.clocks.known() {
 		response.Clocks = append(response.Clocks, peer.PeerClock{
@@ -105,6 +106,14 @@ func (c *Controller) GPULoads(ctx context.Context, hosts []string) map[string]ma
 	return response.Loads
 }
 
+// unopenedJobs returns api.ReadInfo.Unopened. A follower has it from the answer to its last report.
+func (c *Controller) unopenedJobs() map[string][]wire.UnopenedJob {
+	if last := c.unopened.Load(); last != nil && !c.Leader().Self {
+		return *last
+	}
+	return c.hub.Unopened()
+}
+
 // Storage implements api.Backend. Like GPULoads, a follower requests the reports from the leader.
 func (c *Controller) Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport {
 	leader := c.Leader().ID
@@ -141,6 +150,7 @@ func (c *Controller) reportTo(ctx context.Context, leader string, contacts []ses
 		return err
 	}
 	c.nonVoters.Store(&response.NonVoters)
+	c.unopened.Store(&response.Unopened)
 	c.copier.SetLeaderLengths(response.Copies)
 	if response.NowMS > 0 {
 		c.contacts.observeLeader(time.UnixMilli(response.NowMS))

@@ -177,6 +177,9 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 			}
 		}
 	}
+	for _, t := range all {
+		h.meterOpening(t.tenancy, o)
+	}
 	var excesses []Excess
 	var strays []Stray
 	if s.responds {

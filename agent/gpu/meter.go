@@ -35,9 +35,10 @@ type meter struct {
 	// Shared is set once a job on another part of the GPU has been seen.
 	Shared bool `cbor:"6,keyasint,omitempty"`
 
-	claimed bool                 // this agent has the job
-	from    time.Time            // since when it is measured; zero: its processes do not run
-	sampled map[string]time.Time // the last read that was counted, by device
+	claimed  bool                 // this agent has the job
+	unopened bool                 // see Unopened
+	from     time.Time            // since when it is measured; zero: its processes do not run
+	sampled  map[string]time.Time // the last read that was counted, by device
 }
 
 // Admit reads the GPUs of devices just before a job starts on them, as the base of its figures, of its
@@ -51,7 +52,7 @@ func (h *Health) Admit(ctx context.Context, job Job, devices []string, inside bo
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	m := &meter{Job: job, Inside: inside, Devices: devices, Loose: map[string]uint64{}, claimed: true}
+	m := &meter{Job: job, Inside: inside, Devices: devices, Loose: map[string]uint64{}, claimed: true, unopened: !inside}
 	for _, device := range devices {
 		if t := h.on(device); t.parts == 1 && h.of(device).responds {
 			m.Loose[device] = t.loose

@@ -114,6 +114,19 @@ func readEnviron(path string) ([]byte, error) {
 	return nil, fmt.Errorf("read environment: %w", err)
 }
 
+// Values returns the values of a variable in the environments with which the processes of a tree were
+// started. It omits processes that lack the variable or cannot be read.
+func Values(t Target, name string) (values []string) {
+	found, _ := Find(t)
+	for _, p := range found {
+		env, _ := environ(p.PID)
+		if value := valueOf(env, name); hasEntry(env, name+"="+value) {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
 // hasEntry reports whether the environment contains exactly this NAME=VALUE.
 func hasEntry(env []byte, entry string) bool {
 	for one := range bytes.SplitSeq(env, []byte{0}) {

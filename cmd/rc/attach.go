@@ -73,6 +73,7 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 	default:
 		r.Job = r.ReportResults(a.ctx, end)
 		a.logf("job %s: %s", end.ID, describe.EndText(end))
+		a.confirmUnopenedGPU(c)
 		a.afterJob(c, r.Job, fetch.Options{}, failure.ExitOK)
 	}
 	return r.checkComplete()

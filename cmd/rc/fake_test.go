@@ -45,6 +45,7 @@ import (
 //	id:ID               has this ID
 //	after:N             running for N requests
 //	idle                its GPUs are idle since half an hour before its submission
+//	unopened[:later]    has not opened its GPU while it runs; with later, it has by its end
 //	away                its host is unreachable when it is killed
 //	unbegun             its process has not started when it is killed
 //	slow:N              ends N requests after it was killed
@@ -278,6 +279,9 @@ func (j *fakeJob) place() {
 	if step(j.steps, "idle") != nil {
 		j.Idle = &wire.Idle{Since: start.Add(-30 * time.Minute), EndsAt: start.Add(30 * time.Minute)}
 	}
+	if step(j.steps, "unopened") != nil {
+		j.UnopenedGPU = &wire.UnopenedGPU{JobID: j.ID, Message: "job " + j.ID + " has not opened its GPU yet"}
+	}
 	if step(j.steps, "assigned") != nil {
 		j.State, j.StartedAt = "assigned", nil
 	}
@@ -287,6 +291,12 @@ func (j *fakeJob) place() {
 func (j *fakeJob) finish() {
 	end := j.StartedAt.Add(90 * time.Second)
 	j.FinishedAt = &end
+	if when := step(j.steps, "unopened"); when != nil {
+		j.UnopenedGPU, j.Cards, j.Used = nil, []wire.Card{{Count: 1, CUDA: "12.8"}}, &wire.Used{MeanGPUPercent: new(0)}
+		if when[0] == "later" {
+			j.Used.PeakGPUBytes = 1 << 30
+		}
+	}
 	if origin := step(j.steps, "origin"); origin != nil {
 		j.Origin = origin[0]
 	}

@@ -25,6 +25,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm"
 	"rcd/internal/text/suggest"
+	"rcd/wire"
 )
 
 // cli is the command line.
@@ -124,6 +125,8 @@ type app struct {
 	signals chan os.Signal // that end ctx
 	ctrlC   atomic.Bool    // the last signal was SIGINT
 	stopped atomic.Bool    // the user has stopped the job of rc run with Ctrl-C
+	// unopened is the first warning about a job that has not opened its GPU, or nil.
+	unopened atomic.Pointer[wire.UnopenedGPU]
 }
 
 // clock is replaced in tests.

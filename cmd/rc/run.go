@@ -490,6 +490,10 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 				m.restart() // the wait in the queue is not a part of the copy
 			}
 		}
+		if unopened, ok := e.(job.GPUUnopened); ok {
+			a.warnOfUnopenedGPU(unopened.UnopenedGPU)
+			return
+		}
 		if note, ok := e.(job.PackageNote); ok {
 			w, warns := note.Event.(job.Warning)
 			if a.outcome != nil {

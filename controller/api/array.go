@@ -230,12 +230,19 @@ func (v *view) arrayForJob(id string) error {
 		a.ID(), a.First.ID()).with(steps.ListMembers(a.ID()))
 }
 
-func (v *view) showArray(r *http.Request, _ auth.Identity) (any, error) {
+func (v *view) showArray(r *http.Request, who auth.Identity) (any, error) {
 	a, err := v.exactArray(r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
-	return v.wireArray(a), nil
+	return v.shownArray(who, a), nil
+}
+
+// shownArray is wireArray with the warning about members that have not opened their GPUs.
+func (v *view) shownArray(who auth.Identity, a *model.ArraySummary) wire.Array {
+	out := v.wireArray(a)
+	out.UnopenedGPU = v.firstUnopenedGPU(who, a.Number, uint64(a.Size))
+	return out
 }
 
 // arrayInterest says which events wake a blocking read (long poll) of a job array: those about any
@@ -311,7 +318,7 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who auth.I
 	if err != nil {
 		return err
 	}
-	out := wire.ArrayMembers{Array: v.wireArray(a), Members: []wire.ArrayMember{}}
+	out := wire.ArrayMembers{Array: v.shownArray(who, a), Members: []wire.ArrayMember{}}
 	var rows []*model.Job
 	bytes := 0
 	for _, job := range v.ArrayMembers(a.Number) {

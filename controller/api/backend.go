@@ -227,6 +227,9 @@ type ReadInfo struct {
 	Services map[string]ServiceActivity
 	// Refusals contains the hosts whose agents were refused in the last minute. It is as old as Contacts.
 	Refusals map[string]HostRefusal
+	// Unopened contains the jobs that have not opened their GPUs, by host. It is nil if Stale, and must
+	// not be modified.
+	Unopened map[string][]wire.UnopenedJob
 	// ContactsAge is the age of the leader's report in Contacts: 0 unless Stale, negative if this
 	// process has received no report from a leader.
 	ContactsAge time.Duration

@@ -17,6 +17,7 @@ func (v *view) shownJob(who auth.Identity, j *model.Job) wire.Job {
 	out := wireJob(who, j)
 	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work, j)
 	out.NoContact = v.onUnreachableHost(j)
+	out.UnopenedGPU = v.unopenedGPU(who, j)
 	return out
 }
 

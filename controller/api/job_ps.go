@@ -202,7 +202,9 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 			started = append(started, wire.JobRow{Claim: m.Claim, ExpectedStart: new(b.v.wireStart(b.forecasted().StartOf(m)))})
 			continue
 		}
-		started = append(started, wire.JobRow{DeviceID: m.Device(), StartedAt: optionalTime(m.StartedAtMS), NoContact: b.v.onUnreachableHost(m)})
+		started = append(started, wire.JobRow{
+			DeviceID: m.Device(), StartedAt: optionalTime(m.StartedAtMS), NoContact: b.v.onUnreachableHost(m), UnopenedGPU: b.v.unopenedGPU(b.queue.who, m),
+		})
 	}
 	first := row // copy, so that row escapes to the heap only for arrays
 	return new(wireArray(b.v.Array(j.Array))).Row(&first, started, detail)

@@ -333,6 +333,7 @@ func (s *server) jobView(ctx context.Context, v *view, job *model.Job, who auth.
 	}
 	if job.Hosts > 1 {
 		out.Ranks, out.Job.Work = v.shownJobs(who, v.Ranks(job)), v.applyKeep(wireWork(who, v.Ranks(job)), v.Ranks(job)...)
+		out.Job.UnopenedGPU = v.firstUnopenedGPU(who, job.FirstRank(), uint64(job.Hosts))
 	}
 	return out
 }

@@ -42,6 +42,7 @@ type Host struct {
 	mu       sync.Mutex
 	jobs     map[uint64]*hostJob
 	deleted  []uint64 // see Delete
+	unopened []wire.UnopenedJob
 	fence    state.Fence
 	starts   map[uint64]int // lease → number of starts
 	welcomes int
@@ -553,3 +554,17 @@ func (h *Host) SetUptime(int64)                   {}
 func (h *Host) LowDisk() *wire.LowDisk            { return nil }
 func (h *Host) Storage() *wire.StorageReport      { return nil }
 func (h *Host) GPULoads() map[string]wire.GPULoad { return nil }
+
+// Unopened implements session.Handler.
+func (h *Host) Unopened() []wire.UnopenedJob {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.unopened
+}
+
+// SetUnopened sets the result of Unopened.
+func (h *Host) SetUnopened(reports ...wire.UnopenedJob) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.unopened = reports
+}

@@ -162,6 +162,7 @@ func (*host) Storage() *wire.StorageReport       { return nil }
 func (*host) GPULoads() map[string]wire.GPULoad  { return nil }
 func (*host) OutputLengths() []wire.OutputLength { return nil }
 func (*host) Services() []model.ServiceReport    { return nil }
+func (*host) Unopened() []wire.UnopenedJob       { return nil }
 func (*host) Unready() []wire.UnreadyJob         { return nil }
 
 func (*host) AdmitRequest(context.Context, model.JobRef, bool) (AdmittedRequest, error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -45,6 +46,7 @@ type Hub struct {
 	ordered    orderLog
 	sessions   int
 	serial     uint64
+	unopened   map[string][]wire.UnopenedJob // see Unopened; it is replaced, never changed
 }
 
 // hostEntry contains the state of one host.
@@ -145,6 +147,27 @@ func (h *Hub) GPULoads(hosts []string) map[string]map[string]wire.GPULoad {
 		}
 	}
 	return all
+}
+
+// Unopened returns the last wire.Heartbeat.Unopened of each host, by host. The caller must not change it.
+func (h *Hub) Unopened() map[string][]wire.UnopenedJob {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.unopened
+}
+
+// setUnopened replaces the reports of a host. The caller holds mu.
+func (h *Hub) setUnopened(host string, reports []wire.UnopenedJob) {
+	if slices.Equal(h.unopened[host], reports) {
+		return
+	}
+	all := map[string][]wire.UnopenedJob{}
+	maps.Copy(all, h.unopened)
+	all[host] = reports
+	if len(reports) == 0 {
+		delete(all, host)
+	}
+	h.unopened = all
 }
 
 // Storage returns the latest storage report of each attached host among hosts, keyed by host. The
@@ -269,11 +292,13 @@ func (h *Hub) recordContact(s *controlSession, hb *wire.Heartbeat) {
 		e.services, e.unready = hb.Services, hb.Unready
 		e.loads, e.loadsAt = hb.Loads, e.lastContact
 		e.outputs = hb.Outputs
+		h.setUnopened(e.host, hb.Unopened)
 		e.clock = [3]time.Duration{e.clock[1], e.clock[2], time.UnixMilli(hb.WallMS).Sub(e.lastContact)}
 	} else {
 		e.reported, e.idle = s.hello.Jobs, nil
 		e.services, e.unready = nil, nil
 		e.outputs = nil
+		h.setUnopened(e.host, nil)
 	}
 	clear(e.starts)
 	e.noteStarts(e.reported...)

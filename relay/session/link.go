@@ -106,11 +106,12 @@ type Handler interface {
 	SetFeatureLevel(level uint32)
 	SetUptime(ms int64)
 
-	// LowDisk, GPULoads, OutputLengths, Services and Unready return the fields of a wire.Heartbeat.
+	// LowDisk, GPULoads, OutputLengths, Services, Unopened and Unready return the fields of a wire.Heartbeat.
 	LowDisk() *wire.LowDisk
 	GPULoads() map[string]wire.GPULoad
 	OutputLengths() []wire.OutputLength
 	Services() []model.ServiceReport
+	Unopened() []wire.UnopenedJob
 	Unready() []wire.UnreadyJob
 	// Storage returns wire.Heartbeat.Storage: the same pointer until the report changes, and nil
 	// until the first report is ready.

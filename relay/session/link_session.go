@@ -377,7 +377,7 @@ func (s *linkSession) heartbeat() error {
 	h := s.link.handler
 	beat := wire.Heartbeat{
 		Seq: s.beat, Jobs: h.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: h.Idle(), LowDisk: h.LowDisk(),
-		Loads: h.GPULoads(), Outputs: h.OutputLengths(), Unready: h.Unready(), Services: h.Services(),
+		Loads: h.GPULoads(), Outputs: h.OutputLengths(), Unready: h.Unready(), Services: h.Services(), Unopened: h.Unopened(),
 	}
 	if s.welcomed {
 		s.ready = beat.Services

@@ -112,6 +112,8 @@ type ContactAnswer struct {
 	Refusals map[string]HostRefusal `json:"refusals,omitempty"`
 	// Loads is the GPU utilization and memory use of the hosts in LoadsOf, by host and device.
 	Loads map[string]map[string]wire.GPULoad `json:"loads,omitempty"`
+	// Unopened contains the jobs that have not opened their GPUs, by host.
+	Unopened map[string][]wire.UnopenedJob `json:"unopened,omitempty"`
 	// Storage is the disk usage of the hosts in StorageOf, by host.
 	Storage map[string]*wire.StorageReport `json:"storage,omitempty"`
 	// NonVoters says, for each controller that has no vote in Raft yet, what it is waiting for.

@@ -36,6 +36,8 @@ type Follower struct {
 	Scheduled bool
 	// Seen, if not nil, receives each state of the array.
 	Seen func(*wire.Array)
+	// Unopened, if not nil, receives wire.Array.UnopenedGPU each time that it is set.
+	Unopened func(*wire.UnopenedGPU)
 
 	counts   string    // in the last line
 	printed  time.Time // of the last line
@@ -64,6 +66,9 @@ func (f *Follower) Wait(ctx context.Context, id string) (last *wire.Array, err e
 		if f.Arrived(a) {
 			cancel(errArrived)
 			return
+		}
+		if a.UnopenedGPU != nil && f.Unopened != nil {
+			f.Unopened(a.UnopenedGPU)
 		}
 		f.reportInheritedLimit(ctx, a)
 		f.reportFailure(ctx, a)

@@ -114,6 +114,9 @@ func ArrayNotes(list *wire.ArrayMembers) []string { return arrayNotes(list, "not
 func BareArrayNotes(list *wire.ArrayMembers) []string { return arrayNotes(list, "") }
 
 func arrayNotes(list *wire.ArrayMembers, prefix string) (lines []string) {
+	if w := list.Array.UnopenedGPU; w != nil {
+		lines = append(lines, UnopenedText(w))
+	}
 	var texts []string
 	members := map[string][]string{}
 	add := func(id, text string) {

@@ -45,6 +45,9 @@ func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
 	if r.NoContact {
 		notes = append(notes, "host without contact") // scripts read this column
 	}
+	if r.UnopenedGPU != nil {
+		notes = append(notes, "GPU not opened")
+	}
 	switch {
 	case len(r.Claim) > 0:
 		notes = append(notes, "gets "+ShortDevices(&wire.Job{DeviceID: strings.Join(r.Claim, ",")}))

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"time"
 
 	"rcd/cmd/rc/internal/job"
 	"rcd/model"
@@ -10,10 +9,6 @@ import (
 )
 
 // A program whose PyTorch is too new for the driver often continues on the CPU, and succeeds.
-
-// unusedAfter is how long a job must have run before an idle GPU counts as unused. It is longer
-// than programs need to import their framework.
-const unusedAfter = 30 * time.Second
 
 // UnusedGPUHint returns a hint for a finished job that never used its NVIDIA GPU or allocated
 // memory on it. For other jobs, it returns "".
@@ -25,8 +20,8 @@ func UnusedGPUHint(j *wire.Job) string {
 		return "" // the job may have spent its time building the environment
 	}
 	idle := j.Used != nil && j.Used.MeanGPUPercent != nil && *j.Used.MeanGPUPercent == 0
-	if !idle || j.Used.PeakGPUBytes > 0 || job.CUDAOf(j) == "" || j.FinishedAt.Sub(*j.StartedAt) < unusedAfter {
+	if !idle || j.Used.PeakGPUBytes > 0 || job.CUDAOf(j) == "" || j.FinishedAt.Sub(*j.StartedAt) < wire.UnopenedAfter {
 		return ""
 	}
-	return fmt.Sprintf("job %s did not use its GPU, whose driver supports CUDA %s; check that your framework is built for that, or use --gpus 0", j.ID, job.CUDAOf(j))
+	return fmt.Sprintf("job %s did not use its GPU: %s", j.ID, wire.UnusedGPUAdvice(job.CUDAOf(j)))
 }

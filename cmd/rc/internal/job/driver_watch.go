@@ -46,6 +46,7 @@ func (r *Tracker) watchDriver(w io.Writer, emit func(Event)) io.Writer {
 		if j, err := r.Client.Job(r.ctx, id); err != nil {
 			r.oldDriver.Store(false)
 		} else if CUDAOf(j) != "" {
+			r.attempts.unopened.Store(true)
 			emit(Warning{Text: fmt.Sprintf("job %s cannot use its GPU, whose driver supports only CUDA %s; install a matching PyTorch build, or use --select '%s'",
 				id, CUDAOf(j), NewerDriverTerm(j.Cards[0]))})
 		}

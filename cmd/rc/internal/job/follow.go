@@ -3,12 +3,14 @@ package job
 import (
 	"errors"
 	"io"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // Stream writes the stored output until it ends. With merge, the stderr of the job goes to stdout.
@@ -25,8 +27,10 @@ func (r *Tracker) Stream(stdout, stderr io.Writer, merge bool) error {
 		Gap: r.Gap,
 	})
 	succeeded := err == nil && end.Complete && end.State == model.JobSucceeded.String()
-	if succeeded && r.Job.Retries == 0 && !describe.HasDirectory(r.Job) {
-		// Only other results, retries and jobs with files have more details, for which rc must request the job.
+	brief := time.Since(r.begun) < wire.UnopenedAfter
+	if succeeded && brief && r.Job.Retries == 0 && !describe.HasDirectory(r.Job) {
+		// Only other results, retries, jobs with files and jobs that may have left their GPU unused have more
+		// details, for which rc must request the job.
 		r.Job.State, r.Job.ExitCode, r.Job.Code = end.State, new(int), model.EndExited.String()
 	}
 	return r.OutputEnded(end, err)

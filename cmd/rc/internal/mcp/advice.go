@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -77,7 +78,7 @@ func cardText(a *diagnosis.CardAdvice) string {
 }
 
 func unusedGPUText(j *wire.Job) string {
-	if hint := diagnosis.UnusedGPUHint(j); hint != "" {
+	if hint := cmp.Or(describe.UnopenedText(j.UnopenedGPU), diagnosis.UnusedGPUHint(j)); hint != "" {
 		return "\nWarning: " + hint
 	}
 	return ""
