@@ -40,7 +40,8 @@ func (a *agent) planSetup(j *job, start *wire.StartJob, as config.Account) (*shi
 	if m := start.Mirror; m != nil {
 		plan.Project = cmp.Or(m.Project, m.Path)
 	}
-	plan.GPU, plan.Secrets, plan.Hosts, plan.Rank = a.architectures(j), start.Secrets, start.Hosts, start.Rank
+	plan.GPU, plan.Secrets, plan.Hosts, plan.Rank = strings.Join(a.gpuLabels(j, "compute_cap", "gfx"), " and "), start.Secrets, start.Hosts, start.Rank
+	plan.CUDA, plan.Driver = cmp.Or(a.gpuLabels(j, "cuda")...), cmp.Or(a.gpuLabels(j, "driver")...) // a host has one NVIDIA driver
 	return &shim.Setup{Plan: plan, Program: a.setupProgram(start)}, nil
 }
 
@@ -53,8 +54,8 @@ func (a *agent) setupProgram(start *wire.StartJob) string {
 	return a.deps.Exec
 }
 
-// architectures returns those of the GPUs of a job, such as "8.0", for which a build compiles.
-func (a *agent) architectures(j *job) string {
+// gpuLabels returns the distinct values that the GPUs of a job have for some labels, sorted.
+func (a *agent) gpuLabels(j *job, keys ...string) []string {
 	var all []string
 	for _, d := range a.config.Devices {
 		if !a.hasCard(j.devices, d) {
@@ -64,10 +65,12 @@ func (a *agent) architectures(j *job) string {
 		for _, l := range a.facts.Detected(d.Name) {
 			labels[l.Key] = l.Value
 		}
-		all = append(all, strings.Fields(labels["compute_cap"]+" "+labels["gfx"])...)
+		for _, key := range keys {
+			all = append(all, strings.Fields(labels[key])...)
+		}
 	}
 	slices.Sort(all)
-	return strings.Join(slices.Compact(all), " and ")
+	return slices.Compact(all)
 }
 
 // markSetupFailed sets model.Outcome.SetupFailed if a job has exited before its environment was

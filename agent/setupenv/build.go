@@ -44,6 +44,11 @@ func (j *job) build(dir string, base *built) (*built, error) {
 		}
 		b, err = w.attemptFromEmpty()
 	}
+	if m, ok := errors.AsType[*torchMismatch](err); ok && m.replaceable {
+		j.say("the default PyTorch needs CUDA %d; building again with the same version for this host's CUDA %s", m.cuda, j.CUDA)
+		w.replaced = m
+		b, err = w.attemptFromEmpty()
+	}
 	if err != nil {
 		_ = os.RemoveAll(dir) // first, because the disk may be full; the agent removes the rest
 		j.explainNoSpace(err, output.data)
@@ -72,6 +77,9 @@ type builder struct {
 	record *built
 	cache  cache
 
+	variables []string       // for every command
+	replaced  *torchMismatch // of the previous attempt, or nil
+
 	// indexLacksUV is set if provideUV failed because no package index has uv, so that a retry
 	// would fail too.
 	indexLacksUV bool
@@ -93,7 +101,7 @@ func (w *builder) attempt() (*built, error) {
 	}
 	defer func() { _ = p.root.Close() }()
 	b := &built{recipe: w.want, Submit: submitID(), name: filepath.Base(dir), Version: wantedVersion(filepath.Join(w.Files, w.startDir()))}
-	w.record, w.cache = b, w.openCache()
+	w.record, w.cache = b, w.openCache(w.Rebuild || w.replaced != nil)
 	w.store.touch(cacheDir)
 	defer w.cache.share()
 	env := filepath.Join(dir, envDir)
@@ -110,6 +118,9 @@ func (w *builder) attempt() (*built, error) {
 		w.say("cannot track which files setup reads (%v), so changing any project file triggers a rebuild", unwatched)
 	}
 	if err := p.finish(opened, b); err != nil {
+		return nil, err
+	}
+	if err := w.checkTorch(env, b.Inputs); err != nil {
 		return nil, err
 	}
 	w.dependOnVersion(p)
@@ -148,6 +159,11 @@ func (w *builder) begin(env, project string) error {
 
 // populate installs the local packages, runs the setup, and checks the result.
 func (w *builder) populate(env string) error {
+	if w.replaced != nil {
+		if err := w.installTorch(env); err != nil {
+			return err
+		}
+	}
 	outcome, err := w.installLocal(env)
 	if err != nil {
 		return err
@@ -184,7 +200,7 @@ func (w *builder) runCommand(cmd *exec.Cmd, env ...string) error {
 	if w.record.UV || w.Project != "" {
 		defaults = append(defaults, w.indexVariables(true)...)
 	}
-	cmd.Env = slices.Concat(defaults, cmd.Environ(), env)
+	cmd.Env = slices.Concat(defaults, cmd.Environ(), w.variables, env)
 	for name, value := range activation(filepath.Join(w.dir, envDir), w.dir) {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}

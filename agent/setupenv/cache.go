@@ -19,15 +19,15 @@ var downloadParts = []string{"pip/http*", "uv/archive-v*", "uv/wheels-v*", "uv/s
 // cache has the two directories of one build.
 type cache struct{ common, own string }
 
-// openCache returns the cache for the job's variant. With --rebuild, that has no compiled packages. Jobs with a
+// openCache returns the cache for the job's variant. If fresh, that has no compiled packages. Jobs with a
 // shared environment can write to linked files, so their builds have other downloads.
-func (j *job) openCache() cache {
+func (j *job) openCache(fresh bool) cache {
 	kind := "shared"
 	if j.Project != "" {
 		kind = "cloned"
 	}
 	top := newest(filepath.Join(j.Store, cacheDir, kind), j.damage != nil)
-	c := cache{common: filepath.Join(top, "common"), own: newest(filepath.Join(top, j.want.variant()), j.Rebuild)}
+	c := cache{common: filepath.Join(top, "common"), own: newest(filepath.Join(top, j.want.variant()), fresh)}
 	c.share()
 	return c
 }

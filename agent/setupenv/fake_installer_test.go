@@ -27,13 +27,15 @@ func fakePython(args []string) error {
 }
 
 // fakeIndex lists the available releases, newest first, as name, version and optional dependency.
-var fakeIndex = [][3]string{{"numpy", "2"}, {"numpy", "1"}, {"six", "2"}, {"six", "1"}, {"dateutil", "1", "six"}, {fakeSource, "1"}}
+var fakeIndex = [][3]string{{"numpy", "2"}, {"numpy", "1"}, {"six", "2"}, {"six", "1"}, {"dateutil", "1", "six"}, {fakeSource, "1"},
+	{"torch", "2"}, {"torch", "1"}, {"torchvision", "1", "torch"}, {"cupy", "1"}}
 
 // fakeSource is the only package without a wheel.
 const fakeSource = "progressbar"
 
 // fakeInstaller installs everything or nothing, like uv. Each package is a file in $RC_ENV/has with
-// its version. $FAKE_ERROR makes it fail when it runs as uv.
+// its version. $FAKE_ERROR makes it fail when it runs as uv. PyTorch is built for CUDA 13, except with
+// --torch-backend, for which $FAKE_TORCH can be another value of torch.version.cuda, or "offline".
 func fakeInstaller(args []string) error {
 	if text := os.Getenv("FAKE_ERROR"); text != "" && args[0] == "pip" {
 		if text == "signal" {
@@ -92,7 +94,8 @@ func fakeInstaller(args []string) error {
 		name, version, _ := strings.Cut(wanted[i], "==")
 		version = cmp.Or(version, constraints[name])
 		has, _ := os.ReadFile(filepath.Join(env, "has", name))
-		satisfied := chosen[name] != "" || (version == "" && has != nil) || (wanted[i] == name && string(has) == name+"=fork ")
+		satisfied := chosen[name] != "" || (version == "" && has != nil) || strings.HasPrefix(string(has), name+"="+version+"+") ||
+			(wanted[i] == name && string(has) == name+"=fork ")
 		if satisfied || strings.Contains(overrides, name+" ;") {
 			continue
 		}
@@ -108,6 +111,17 @@ func fakeInstaller(args []string) error {
 	var err error
 	for name, version := range chosen {
 		info, has := filepath.Join(env, fakeSite, name+".dist-info"), filepath.Join(env, "has", name)
+		if strings.HasPrefix(name, "torch") {
+			cuda := "'13.0'"
+			if slices.Contains(args, "--torch-backend") {
+				if os.Getenv("FAKE_TORCH") == "offline" || os.Getenv("UV_CUDA_DRIVER_VERSION") == "" {
+					return errors.New("error: Failed to fetch")
+				}
+				version, cuda = version+"+cu128", cmp.Or(os.Getenv("FAKE_TORCH"), "'12.8'")
+			}
+			dir := filepath.Join(env, fakeSite, name)
+			err = errors.Join(err, os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/version.py", []byte("cuda: Optional[str] = "+cuda+"\n"), 0o644))
+		}
 		err = errors.Join(err, os.RemoveAll(info), os.RemoveAll(has), os.Mkdir(info, 0o755), os.MkdirAll(filepath.Dir(has), 0o755),
 			os.WriteFile(info+"/METADATA", []byte("Name: "+name+"\nVersion: "+version+"\n"), 0o644),
 			os.WriteFile(has, []byte(name+"="+version+" "), 0o644))

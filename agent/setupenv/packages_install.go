@@ -72,6 +72,18 @@ type installer struct {
 	failed  map[string]problem
 }
 
+func (w *builder) newInstaller(env string) *installer {
+	in := &installer{builder: *w, env: env, log: &quoted{to: w.stderr}, failed: map[string]problem{}}
+	// provideUV sets record.UV, which passes pip's index settings to uv in all later commands. A
+	// throwaway record keeps that from affecting the setup.
+	in.record, in.output = &built{}, in.log
+	var err error
+	if in.workDir, err = filepath.EvalSymlinks(filepath.Join(in.dir, projectDir, in.startDir())); err != nil {
+		in.workDir = filepath.Join(in.dir, projectDir) // the directory does not exist until the setup creates it
+	}
+	return in
+}
+
 // installLocal returns an error only if the build must stop, as after a signal.
 func (w *builder) installLocal(env string) (localOutcome, error) {
 	skip := func(reason string, temporary bool) (localOutcome, error) {
@@ -85,10 +97,7 @@ func (w *builder) installLocal(env string) (localOutcome, error) {
 	case !exists(filepath.Join(env, "bin", "python")):
 		return skip("the host has no Python", false)
 	}
-	in := &installer{builder: *w, env: env, log: &quoted{to: w.stderr}, failed: map[string]problem{}}
-	// provideUV sets record.UV, which passes pip's index settings to uv in all later commands. A
-	// throwaway record keeps that from affecting the setup.
-	in.record, in.output = &built{}, in.log
+	in := w.newInstaller(env)
 	if err := in.provideUV(); isSignal(err) {
 		return localOutcome{}, err
 	} else if in.indexLacksUV {
@@ -104,10 +113,6 @@ func (w *builder) installLocal(env string) (localOutcome, error) {
 }
 
 func (in *installer) install() error {
-	var err error
-	if in.workDir, err = filepath.EvalSymlinks(filepath.Join(in.dir, projectDir, in.startDir())); err != nil {
-		in.workDir = filepath.Join(in.dir, projectDir) // the directory does not exist until the setup creates it
-	}
 	published := in.local.withRole(packagelist.TopLevel, packagelist.Dependency)
 	constraints, err := in.writeList("constraints", pins(published))
 	if err != nil {

@@ -40,6 +40,9 @@ type Plan struct {
 	Project string `json:"project,omitempty" cbor:"13,keyasint,omitempty"`
 	// Volumes are the mount points in Files, which the setup neither reads nor writes.
 	Volumes []string `json:"volumes,omitempty" cbor:"14,keyasint,omitempty"`
+	// CUDA is the version that the driver of the job's GPUs supports, and Driver is its own; "": no NVIDIA GPU.
+	CUDA   string `json:"cuda,omitempty" cbor:"15,keyasint,omitempty"`
+	Driver string `json:"driver,omitempty" cbor:"16,keyasint,omitempty"`
 }
 
 // HasCommands reports whether a text has more than comments. Without commands, the environment of a project

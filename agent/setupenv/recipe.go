@@ -26,6 +26,8 @@ type recipe struct {
 	Image     string            `json:"image,omitempty"`
 	Python    string            `json:"python,omitempty"` // of the host; see identifyPython
 	GPU       string            `json:"gpu,omitempty"`
+	CUDA      string            `json:"cuda,omitempty"`
+	Compat    bool              `json:"compat,omitempty"`    // see hasCompat
 	Variables map[string]string `json:"variables,omitempty"` // the sums of their values
 	Project   string            `json:"project,omitempty"`
 	Packages  string            `json:"packages,omitempty"` // the hash of the list of local packages
@@ -35,6 +37,7 @@ const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123
 
 func (j *job) recipe() recipe {
 	r := recipe{Text: j.Text, Image: j.Image, GPU: j.GPU, Project: j.Project, Packages: j.local.sum, Variables: map[string]string{}}
+	r.CUDA, r.Compat = j.CUDA, j.CUDA != "" && j.hasCompat()
 	if j.Image == "" {
 		r.Python = identifyPython(FindPython(os.Getenv("PATH")))
 	}
@@ -80,7 +83,7 @@ func isBuildVariable(name string) bool {
 // variant identifies the recipes whose builds can share packages. An installer would keep those that it has, also
 // after a change of the variables or the index in the text.
 func (r recipe) variant() string {
-	v := recipe{Image: r.Image, GPU: r.GPU, Variables: maps.Clone(r.Variables)}
+	v := recipe{Image: r.Image, GPU: r.GPU, CUDA: r.CUDA, Compat: r.Compat, Variables: maps.Clone(r.Variables)}
 	maps.DeleteFunc(v.Variables, func(name, _ string) bool { return !isBuildVariable(name) && !strings.Contains(name, "_INDEX") })
 	setting := regexp.MustCompile(`(?:(\w+)=|(?: -i|-index(?:-url)?|--torch-backend|--config-settings?)[ =]+| -C *)("[^"]*"|'[^']*'|\S+)`)
 	for _, m := range setting.FindAllStringSubmatch(r.Text, -1) {
@@ -176,6 +179,8 @@ func (j *job) why() (reason, advice string) {
 		return "the host's Python changed", ""
 	case last.GPU != j.want.GPU:
 		return "the GPU architecture is " + cmp.Or(j.want.GPU, "none") + ", previously " + cmp.Or(last.GPU, "none"), ""
+	case last.CUDA != j.want.CUDA, last.Compat != j.want.Compat:
+		return "the GPU driver changed", ""
 	default:
 		both := maps.Clone(j.want.Variables)
 		maps.Copy(both, last.Variables)

@@ -110,9 +110,14 @@ func isTrue(value string) bool {
 
 func configHome() string { return cmp.Or(os.Getenv("XDG_CONFIG_HOME"), os.Getenv("HOME")+"/.config") }
 
+// uvSettingsFiles returns the files that can configure uv in a directory.
+func uvSettingsFiles(dir string) []string {
+	return []string{dir + "/uv.toml", dir + "/pyproject.toml", os.Getenv("UV_CONFIG_FILE"), configHome() + "/uv/uv.toml", "/etc/uv/uv.toml"}
+}
+
 // hasOwnIndex reports whether the host, the job or the project in a directory has chosen an index for uv itself.
 func hasOwnIndex(dir string) bool {
-	files := []string{dir + "/uv.toml", dir + "/pyproject.toml", os.Getenv("UV_CONFIG_FILE"), configHome() + "/uv/uv.toml", "/etc/uv/uv.toml"}
+	files := uvSettingsFiles(dir)
 	return os.Getenv("UV_DEFAULT_INDEX")+os.Getenv("UV_INDEX_URL") != "" || slices.ContainsFunc(files, func(file string) bool {
 		text, _ := os.ReadFile(file) // most do not exist
 		if file == files[1] {

@@ -3,7 +3,7 @@
 // The methods of Driver in jepsen/internal/gpus write the files and explain them. Live programs add
 // their use to that in the files; see contexts.c.
 //
-//   count, name, total, serial, bare_uuids, library, module, init_ms, hide_sizes, return.FUNCTION
+//   count, name, total, serial, bare_uuids, library, module, cuda, init_ms, hide_sizes, return.FUNCTION
 //   gpuN/ card, used, utilization, processes, graphics, mig, lost, xids, uncorrected, recovery,
 //         recovery_return, fabric, nvlinks, clock, reasons, return.FUNCTION
 //   gpuN/ migM.used, migM.processes
@@ -169,7 +169,7 @@ nvmlReturn_t nvmlSystemGetDriverVersion(char *version, unsigned size) {
 
 nvmlReturn_t nvmlSystemGetCudaDriverVersion(int *version) {
 	ENTER(HOST);
-	*version = 12080;
+	*version = number(HOST, "cuda", 12080);
 	return NVML_SUCCESS;
 }
 
