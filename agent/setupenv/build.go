@@ -149,7 +149,7 @@ func (w *builder) begin(env, project string) error {
 	if w.base == nil {
 		return w.beginEmpty(env, project)
 	}
-	w.record.Fallback = w.base.Fallback
+	w.record.Fallback, w.record.Replaced = w.base.Fallback, w.base.Replaced
 	w.say("starting from a clone of the last environment; removed dependencies stay installed until --rebuild, unless your tool syncs to a lockfile")
 	if err := w.base.clone(w.Store, env, env, project); err != nil {
 		return err

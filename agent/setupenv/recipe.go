@@ -115,6 +115,7 @@ type built struct {
 	Indexes  string    `json:"indexes,omitempty"`  // see indexesIn
 	UV       bool      `json:"uv,omitempty"`       // the host provides uv
 	Fallback bool      `json:"fallback,omitempty"` // it lacks the preferredVersion
+	Replaced bool      `json:"replaced,omitempty"` // its PyTorch is from installTorch
 	Inputs   []input   `json:"inputs,omitempty"`
 	Products []product `json:"products,omitempty"`
 

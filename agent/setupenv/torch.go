@@ -80,11 +80,18 @@ func (w *builder) checkTorch(env string, inputs []input) error {
 	if w.CUDA == "" || w.Image != "" || w.want.Compat || exists(filepath.Join(env, "cuda-compat")) { // conda's package
 		return nil
 	}
+	installed := installedIn(env)
+	if w.base != nil && w.base.Replaced {
+		before := installedIn(filepath.Join(w.Store, w.base.name, envDir))
+		isChanged := func(name string) bool { return installed[name] != before[name] }
+		if slices.ContainsFunc(torchPackages, isChanged) || w.choosesSource(inputs) {
+			return errors.New("the clone may mix builds of PyTorch") // so the build starts again, from an empty environment
+		}
+	}
 	cuda := torchCUDA(env)
 	if cuda <= majorOf(w.CUDA) {
 		return nil
 	}
-	installed := installedIn(env)
 	if slices.ContainsFunc(slices.Collect(maps.Keys(installed)), regexp.MustCompile(otherFrameworks).MatchString) {
 		return nil
 	}
@@ -136,6 +143,7 @@ func (w *builder) installTorch(env string) error {
 		}
 	}
 	slices.Sort(wanted)
+	w.record.Replaced = true
 	in := w.newInstaller(env)
 	if w.Driver != "" {
 		in.variables = []string{"UV_CUDA_DRIVER_VERSION=" + w.Driver}

@@ -73,6 +73,15 @@ func TestTheDefaultPyTorchStaysUnlessItKeepsTheJobFromItsGPU(t *testing.T) {
 	}
 }
 
+func TestACloneDoesNotMixBuildsOfPyTorch(t *testing.T) {
+	h := newPythonHost(t)
+	p := onCUDA12("pip install $(cat list)")
+	p.Project = "p"
+	h.want(h.command(p, submitted{"list": "torch"}, showPackages), "torch=2+cu128 ", "building again")
+	h.want(h.command(p, submitted{"list": "torch six"}, showPackages, "FAKE_TORCH=offline"), "six=2 torch=2+cu128 ", "clone")
+	h.want(h.command(p, submitted{"list": "torchvision"}, showPackages), "torch=2+cu128 torchvision=1+cu128 ", "building again")
+}
+
 func TestAnEnvironmentIsNotReusedWithAnotherDriver(t *testing.T) {
 	for _, library := range []string{"compat/libcuda.so.1", "lib/libcuda.so.580.65.06"} {
 		h := newPythonHost(t)
