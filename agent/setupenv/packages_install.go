@@ -112,15 +112,26 @@ func (w *builder) installLocal(env string) (localOutcome, error) {
 	return localOutcome{failed: in.failed}, err
 }
 
+// toInstall returns the local packages with some roles, except those that installTorch has installed,
+// which the setup may pin to another version.
+func (in *installer) toInstall(roles ...packagelist.Role) packagelist.List {
+	return slices.DeleteFunc(in.local.withRole(roles...), func(p packagelist.Package) bool {
+		return in.replaced != nil && slices.Contains(torchPackages, p.Name)
+	})
+}
+
 func (in *installer) install() error {
-	published := in.local.withRole(packagelist.TopLevel, packagelist.Dependency)
+	published := in.toInstall(packagelist.TopLevel, packagelist.Dependency)
 	constraints, err := in.writeList("constraints", pins(published))
 	if err != nil {
 		return err
 	}
-	args := append([]string{"--constraint", constraints}, pins(in.local.withRole(packagelist.TopLevel))...)
+	args := append([]string{"--constraint", constraints}, pins(in.toInstall(packagelist.TopLevel))...)
 	for _, p := range in.local.withRole(packagelist.Editable) {
 		args = append(args, "--editable", in.urlOf(p))
+	}
+	if len(in.toInstall(packagelist.TopLevel, packagelist.Editable)) == 0 {
+		return nil
 	}
 	in.say("installing your local packages")
 	if err := in.pipInstall(in.log, nil, args...); !isUVError(err) {
@@ -196,7 +207,7 @@ func (in *installer) installWheels(packages packagelist.List) error {
 // fails is not repeated.
 func (in *installer) installTopLevel() error {
 	var wheels, others packagelist.List
-	for _, p := range in.local.withRole(packagelist.TopLevel) {
+	for _, p := range in.toInstall(packagelist.TopLevel) {
 		if _, failed := in.failed[p.Name]; failed {
 			others = append(others, p)
 		} else {

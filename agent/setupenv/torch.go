@@ -98,7 +98,7 @@ func (w *builder) checkTorch(env string, inputs []input) error {
 	isChosen := func(name string) bool { return !installed[name].isPublished() }
 	m := &torchMismatch{installed: installed, cuda: cuda}
 	m.replaceable = installed["torch"].version != "" && !slices.ContainsFunc(torchPackages, isChosen) && !w.choosesSource(inputs)
-	m.failure = w.driverFailure(m, w.torchAdvice(installed))
+	m.failure = w.driverFailure(m, w.torchAdvice(installed, false))
 	return m
 }
 
@@ -162,7 +162,7 @@ func (w *builder) installTorch(env string) error {
 	case err != nil && (e == nil || e.temporary):
 		return w.driverFailure(w.replaced, "The host could not download another build from download.pytorch.org; ask an operator about its network or driver.")
 	case err != nil || cuda == 0 || cuda > majorOf(w.CUDA):
-		return w.driverFailure(w.replaced, "PyTorch's index has no build of "+strings.Join(wanted, " ")+" for this driver; pin an older version in setup.")
+		return w.driverFailure(w.replaced, "PyTorch's index has no build of "+strings.Join(wanted, " ")+" for this driver.\nrc:   "+w.torchAdvice(w.replaced.installed, true))
 	}
 	return nil
 }
@@ -173,8 +173,8 @@ func (p Plan) driverFailure(m *torchMismatch, advice string) *failure {
 		m.installed["torch"].version, m.cuda, cmp.Or(p.Driver, "version"), p.CUDA, advice)}
 }
 
-// torchAdvice says how the project can choose a build for the driver.
-func (p Plan) torchAdvice(installed map[string]distribution) string {
+// torchAdvice says how the project can choose a build for the driver, of the installed version or an older one.
+func (p Plan) torchAdvice(installed map[string]distribution, older bool) string {
 	backend := cmp.Or(map[int]string{11: "cu118", 12: "cu126"}[majorOf(p.CUDA)], fmt.Sprintf("cu%d0", majorOf(p.CUDA)))
 	if backend == "cu126" && majorOf(p.GPU) >= 10 {
 		backend = "cu128" // the first with kernels for Blackwell
@@ -183,7 +183,11 @@ func (p Plan) torchAdvice(installed map[string]distribution) string {
 	var pins, sources string
 	for _, name := range torchPackages {
 		if version, _, _ := strings.Cut(installed[name].version, "+"); version != "" {
-			pins += fmt.Sprintf(" %s==%s+%s", name, version, backend)
+			pin := name + "==" + version + "+" + backend
+			if older {
+				pin = "'" + name + "<" + version + "'"
+			}
+			pins += " " + pin
 			sources += "\n" + name + ` = { index = "pytorch-` + backend + `", marker = "sys_platform == 'linux'" }`
 		}
 	}
@@ -195,5 +199,5 @@ func (p Plan) torchAdvice(installed map[string]distribution) string {
 	case callsUV(p.Text):
 		return addLine + "uv pip install --torch-backend " + backend + pins
 	}
-	return addLine + "pip install --extra-index-url " + index + pins
+	return addLine + "pip install --index-url " + index + pins
 }

@@ -15,6 +15,7 @@ func TestAJobGetsItsPyTorchInABuildForTheDriver(t *testing.T) {
 		"pip":           {"pip install torchvision six", "", "six=2 torch=2+cu128 torchvision=1+cu128 "},
 		"uv":            {"uv pip install torch", "", "torch=2+cu128 "},
 		"local version": {"true", "install torch==1\n", "torch=1+cu128 "},
+		"setup's pin":   {"pip install torch==1", "install torch==2\n", "torch=1+cu128 "},
 		"kept version":  {"pip install torch", "keep torch==1\n", "torch=1+cu128 "},
 		"commented out": {"pip install torch # --index-url x", "", "torch=2+cu128 "},
 	} {
@@ -30,7 +31,7 @@ func TestAJobWhosePyTorchCannotUseTheDriverDoesNotStart(t *testing.T) {
 	const ownChoice = "torch==2+cu126"
 	for name, c := range map[string]struct{ setup, file, variable, want string }{
 		"offline":          {variable: "FAKE_TORCH=offline", want: "could not download"},
-		"only a CPU build": {variable: "FAKE_TORCH=None", want: "no build of torch==2 "},
+		"only a CPU build": {variable: "FAKE_TORCH=None", want: "'torch<2'"},
 		"pip's index":      {variable: "PIP_INDEX_URL=http://index.invalid", want: ownChoice},
 		"uv's index":       {variable: "UV_INDEX=http://index.invalid", want: ownChoice},
 		"own backend":      {variable: "UV_TORCH_BACKEND=cu130", want: ownChoice},
