@@ -40,6 +40,7 @@ type earlierJob struct {
 	Sent time.Time
 	// Request is the request ID of the submission, if it was on this machine.
 	Request string
+	Run     runDigest
 
 	// Changed is the result of files.ChangedPaths, once listChanges has succeeded.
 	Changed map[string]time.Time
@@ -50,6 +51,7 @@ type earlierJob struct {
 func earlierJobOf(state *wire.Job) *earlierJob {
 	from := originOf(state)
 	j := &earlierJob{Job: mirror.JobOf(state), Results: state.Results, Dir: from.Sync, Sent: from.At, Request: from.Request, state: state}
+	j.Run = digestRun(state.Command, state.Env, state.Cwd)
 	if j.Sources = state.FromPaths; j.Sources == nil {
 		j.Sources = state.From
 	}
@@ -81,7 +83,7 @@ func (r *Tracker) lookUp(ctx context.Context, id mirror.Job) (*wire.Job, error) 
 
 // listChanges sets the Changed field of a finished job whose state is known.
 func (r *Tracker) listChanges(ctx context.Context, j *earlierJob) error {
-	if cached := r.cachedJob(j.Job); cached != nil {
+	if cached := r.cachedJob(j.Job, cacheListed); cached != nil {
 		j.Changed = cached.Changed
 		return nil
 	}
@@ -97,7 +99,7 @@ func (r *Tracker) listChanges(ctx context.Context, j *earlierJob) error {
 		}
 		j.Changed = changed
 	}
-	r.cacheJob(j)
+	r.cacheJob(j, cacheListed)
 	return nil
 }
 
@@ -122,31 +124,39 @@ func isSource(state *wire.Job) bool {
 	return state != nil && !state.NoResults && (!client.Terminal(state) || state.State == model.JobSucceeded.String())
 }
 
+// cacheKind is what the cache knows about a job. It is a part of the file's name.
+type cacheKind string
+
+const (
+	cacheFinished cacheKind = "finished" // the job has finished, but its changes are unknown
+	cacheListed   cacheKind = "changes"  // earlierJob.Changed is complete
+)
+
 // jobCachePath returns the cache file of a job, or "". It expires with the job's origin. The name
 // includes the cluster, because another cluster reports the job as unknown.
-func (r *Tracker) jobCachePath(id mirror.Job) string {
+func (r *Tracker) jobCachePath(id mirror.Job, kind cacheKind) string {
 	path := originPath(id.ID, time.UnixMilli(id.SubmittedMS))
 	if path == "" {
 		return ""
 	}
 	cluster := sha256.Sum256(fmt.Append(nil, r.Config.Pin.String(), r.Config.Controllers))
-	return fmt.Sprintf("%s.changes-%x", path, cluster[:8])
+	return fmt.Sprintf("%s.%s-%x", path, kind, cluster[:8])
 }
 
-// cachedJob returns a job that an earlier submission has listed, or nil.
-func (r *Tracker) cachedJob(id mirror.Job) *earlierJob {
+// cachedJob returns a job that an earlier submission has stored, or nil.
+func (r *Tracker) cachedJob(id mirror.Job, kind cacheKind) *earlierJob {
 	var j earlierJob
-	data, err := os.ReadFile(r.jobCachePath(id))
+	data, err := os.ReadFile(r.jobCachePath(id, kind))
 	if err != nil || gob.NewDecoder(bytes.NewReader(data)).Decode(&j) != nil {
 		return nil
 	}
 	return &j
 }
 
-// cacheJob stores a listed job. After an error or a partial write, the next submission asks again.
-func (r *Tracker) cacheJob(j *earlierJob) {
+// cacheJob stores a finished job. After an error or a partial write, the next submission asks again.
+func (r *Tracker) cacheJob(j *earlierJob, kind cacheKind) {
 	var data bytes.Buffer
-	path := r.jobCachePath(j.Job)
+	path := r.jobCachePath(j.Job, kind)
 	if path != "" && gob.NewEncoder(&data).Encode(j) == nil && os.MkdirAll(filepath.Dir(path), 0o700) == nil {
 		_ = os.WriteFile(path, data.Bytes(), 0o600)
 	}

@@ -54,11 +54,17 @@ func overloadedFor(t *testing.T, lasts time.Duration, follows bool, job wire.Job
 		}
 		_ = json.NewEncoder(w).Encode(body)
 	}
+	return trackerOf(t, follows, serve)
+}
+
+// trackerOf returns a tracker for tests in virtual time, whose requests go to serve.
+func trackerOf(t *testing.T, follows bool, serve http.HandlerFunc) *Tracker {
+	t.Helper()
 	conf := config.Config{Follows: follows, Env: func(string) string { return "" }}
 	conf.Controllers = []string{"http://controller:1"}
 	c, err := conf.NewClient(client.Options{Dial: func(context.Context, string, string) (net.Conn, error) {
 		here, there := net.Pipe()
-		_ = http.Serve(&oneConnection{there}, http.HandlerFunc(serve)) // it returns after the one connection is accepted
+		_ = http.Serve(&oneConnection{there}, serve) // it returns after the one connection is accepted
 		return here, nil
 	}})
 	if err != nil {

@@ -43,7 +43,7 @@ func (r *Tracker) checkSynced(o client.SubmitOptions, u *upload) error {
 	}
 	ctx, cancel := r.queueContext()
 	defer cancel()
-	states, err := r.latestJobs(ctx)
+	states, err := r.latestJobs(ctx, 1)
 	if err != nil {
 		return err
 	}
@@ -96,14 +96,14 @@ func (r *Tracker) checkEarlier(ctx context.Context, o client.SubmitOptions, u *u
 	if len(inputs) == 0 {
 		return nil
 	}
-	// Do not read the members of a large sweep one by one.
-	if states == nil && len(open) > recentJobs {
+	loop := r.currentLoop(o, all)
+	if states == nil {
 		var err error
-		if states, err = r.latestJobs(ctx); err != nil {
+		open = slices.DeleteFunc(slices.Clone(open), func(id mirror.Job) bool { return r.isKnownHarmless(u, inputs, id, loop) })
+		if open, states, err = r.readMany(ctx, open, len(all)); err != nil {
 			return err
 		}
 	}
-	loop := r.currentLoop(o, all)
 	found, errs := make([]*replacement, len(open)), make([]error, len(open))
 	var lookups sync.WaitGroup
 	slots := make(chan struct{}, parallelLookups)
@@ -131,13 +131,47 @@ func (r *Tracker) checkEarlier(ctx context.Context, o client.SubmitOptions, u *u
 	return r.checkAwaited(ctx, o, u)
 }
 
-// latestJobs returns the user's latest jobs, with one member for each array.
-func (r *Tracker) latestJobs(ctx context.Context) (map[mirror.Job]*wire.Job, error) {
+// isKnownHarmless reports whether the cache shows that a finished job has replaced none of inputs.
+func (r *Tracker) isKnownHarmless(u *upload, inputs []string, id mirror.Job, loop submitLoop) bool {
+	if j := r.cachedJob(id, cacheListed); j != nil {
+		return j.Changed == nil || len(u.replacedBy(j, inputs)) == 0
+	}
+	j := r.cachedJob(id, cacheFinished)
+	return j != nil && (loop.includes(j) || len(u.couldBeReplacedBy(j, inputs)) == 0)
+}
+
+// readMany avoids a request for each job of a large sweep. It returns jobs without those that are
+// known to be unfinished, and any states that it has read. total is the project's number of jobs.
+func (r *Tracker) readMany(ctx context.Context, jobs []mirror.Job, total int) (_ []mirror.Job, states map[mirror.Job]*wire.Job, _ error) {
+	if len(jobs) <= recentJobs {
+		return jobs, nil, nil
+	}
+	owner, err := r.Config.Owner(ctx, r.Client, r.Submitter)
+	if err != nil {
+		return nil, nil, err
+	}
+	list, err := r.Client.Rows(ctx, wire.RowQuery{Submitter: owner, ByArray: true})
+	if err != nil {
+		return nil, nil, err
+	}
+	unfinished := map[string]bool{}
+	for _, row := range list.Rows {
+		unfinished[row.ID] = true
+	}
+	jobs = slices.DeleteFunc(jobs, func(j mirror.Job) bool { return unfinished[j.ID] })
+	if len(jobs) > recentJobs {
+		states, err = r.latestJobs(ctx, min(1+total/latestJobs, wire.MaxJoinedPages))
+	}
+	return jobs, states, err
+}
+
+// latestJobs returns pages of the user's latest jobs, with one member for each array.
+func (r *Tracker) latestJobs(ctx context.Context, pages int) (map[mirror.Job]*wire.Job, error) {
 	owner, err := r.Config.Owner(ctx, r.Client, r.Submitter)
 	if err != nil {
 		return nil, err
 	}
-	list, err := r.Client.Jobs(ctx, client.JobsOptions{Submitter: owner, Limit: latestJobs, ByArray: true})
+	list, err := r.Client.Jobs(ctx, client.JobsOptions{Submitter: owner, Limit: latestJobs, Pages: pages, ByArray: true})
 	states := map[mirror.Job]*wire.Job{}
 	for i := range list {
 		states[mirror.JobOf(&list[i])] = &list[i]
@@ -148,7 +182,7 @@ func (r *Tracker) latestJobs(ctx context.Context) (map[mirror.Job]*wire.Job, err
 // findReplacement returns which of inputs a job has replaced, or nil. state is the job's state if
 // it was already read.
 func (r *Tracker) findReplacement(ctx context.Context, u *upload, inputs []string, id mirror.Job, state *wire.Job, loop submitLoop) (_ *replacement, err error) {
-	if cached := r.cachedJob(id); cached != nil && (cached.Changed == nil || len(u.replacedBy(cached, inputs)) == 0) {
+	if cached := r.cachedJob(id, cacheListed); cached != nil && (cached.Changed == nil || len(u.replacedBy(cached, inputs)) == 0) {
 		return nil, nil
 	}
 	if state == nil {
@@ -157,19 +191,20 @@ func (r *Tracker) findReplacement(ctx context.Context, u *upload, inputs []strin
 		}
 	}
 	if state == nil { // rc fetch would not find it either
-		r.cacheJob(&earlierJob{Job: id})
+		r.cacheJob(&earlierJob{Job: id}, cacheListed)
 		return nil, nil
 	}
-	if !client.Terminal(state) || loop.includes(state) {
+	if !client.Terminal(state) {
 		return nil, nil
 	}
 	j := earlierJobOf(state)
-	had := slices.DeleteFunc(slices.Clone(inputs), func(name string) bool {
-		file := u.generated[name]
-		return !j.keeps(name) || !u.had(j, name) || (file.By == id && file.Final)
-	})
-	// The results may have been deleted since they were cached.
-	if len(had) == 0 || !r.mayHaveResults(ctx, state) {
+	had := u.couldBeReplacedBy(j, inputs)
+	if len(had) == 0 || loop.includes(j) {
+		r.cacheJob(j, cacheFinished)
+		return nil, nil
+	}
+	if !r.mayHaveResults(ctx, state) { // they may have been deleted since they were listed
+		r.cacheJob(j, cacheListed)
 		return nil, nil
 	}
 	switch err := r.listChanges(ctx, j); {

@@ -1,7 +1,8 @@
 package job
 
 import (
-	"maps"
+	"crypto/sha256"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -10,7 +11,6 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/slurm/runner"
-	"rcd/wire"
 )
 
 // loopGap is the longest pause between two submissions of a shell loop. A user who waits for a
@@ -20,13 +20,13 @@ const loopGap = 30 * time.Second
 // submitLoop recognizes the earlier jobs of a sweep that a shell loop is still submitting. They are
 // independent of the new job, so one that finishes early must not stop the loop.
 type submitLoop struct {
-	o     client.SubmitOptions
+	next  runDigest // of the new job
 	since time.Time // the first submission of the loop; zero if there is no loop
 }
 
 // currentLoop returns the loop that o may continue. all lists the project's jobs, oldest first.
 func (r *Tracker) currentLoop(o client.SubmitOptions, all []mirror.Job) submitLoop {
-	loop := submitLoop{o: o}
+	loop := submitLoop{next: digestRun(o.Command, o.Env, o.Cwd)}
 	if !r.Detached || len(r.awaited(o)) > 0 {
 		return loop
 	}
@@ -42,12 +42,24 @@ func (r *Tracker) currentLoop(o client.SubmitOptions, all []mirror.Job) submitLo
 }
 
 // includes reports whether a job of the loop runs the same program with other parameters.
-func (l submitLoop) includes(j *wire.Job) bool {
-	if l.since.IsZero() || j.SubmittedAt.Before(l.since) {
+func (l submitLoop) includes(j *earlierJob) bool {
+	if l.since.IsZero() || j.SubmittedMS < l.since.UnixMilli() {
 		return false
 	}
-	identical := slices.Equal(j.Command, l.o.Command) && maps.Equal(j.Env, l.o.Env) && j.Cwd == l.o.Cwd
-	return !identical && slices.Equal(programOf(commandWords(j.Command, j.Env)), programOf(commandWords(l.o.Command, l.o.Env)))
+	return j.Run.Program == l.next.Program && j.Run.Whole != l.next.Whole
+}
+
+// runDigest identifies what a job runs. It is hashed, so that the cache stores no variables.
+type runDigest struct {
+	Program [sha256.Size]byte // without parameters
+	Whole   [sha256.Size]byte
+}
+
+func digestRun(command []string, env map[string]string, cwd string) runDigest {
+	return runDigest{
+		Program: sha256.Sum256(fmt.Appendf(nil, "%q", programOf(commandWords(command, env)))),
+		Whole:   sha256.Sum256(fmt.Appendf(nil, "%q %q %q", command, env, cwd)),
+	}
 }
 
 // commandWords returns the words of a job's command, followed by those of its sbatch script.

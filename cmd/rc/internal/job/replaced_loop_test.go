@@ -34,7 +34,7 @@ func TestOnlyTheSameProgramInAnUnbrokenLoopIsIndependent(t *testing.T) {
 			all = append(all, mirror.Job{SubmittedMS: time.Now().Add(-age * time.Second).UnixMilli()})
 		}
 		earlier := &wire.Job{Command: strings.Fields(tc.earlier), SubmittedAt: time.UnixMilli(all[0].SubmittedMS)}
-		if got := r.currentLoop(client.SubmitOptions{Command: strings.Fields(tc.next)}, all).includes(earlier); got != tc.want {
+		if got := r.currentLoop(client.SubmitOptions{Command: strings.Fields(tc.next)}, all).includes(earlierJobOf(earlier)); got != tc.want {
 			t.Errorf("%q, then %q, with jobs %d seconds old: independent is %v, want %v", tc.earlier, tc.next, tc.ages, got, tc.want)
 		}
 	}

@@ -77,6 +77,14 @@ func (u *upload) had(j *earlierJob, name string) bool {
 	return u.sentTo(j, name)
 }
 
+// couldBeReplacedBy returns those of names that a job had, unless they are its own final versions.
+func (u *upload) couldBeReplacedBy(j *earlierJob, names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		file := u.generated[name]
+		return !j.keeps(name) || !u.had(j, name) || (file.By == j.Job && file.Final)
+	})
+}
+
 // replacedBy returns those of names that a finished job had, and then replaced or deleted.
 func (u *upload) replacedBy(j *earlierJob, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
