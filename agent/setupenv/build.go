@@ -47,7 +47,11 @@ func (j *job) build(dir string, base *built) (*built, error) {
 	if m, ok := errors.AsType[*torchMismatch](err); ok && m.replaceable {
 		j.say("the default PyTorch needs CUDA %d; building again with the same version for this host's CUDA %s", m.cuda, j.CUDA)
 		w.replaced = m
-		b, err = w.attemptFromEmpty()
+		if b, err = w.attemptFromEmpty(); err != nil && m.optional && !isSignal(err) {
+			j.say("keeping the default PyTorch, which cannot use the GPU; the environment has another GPU framework")
+			w.replaced, w.keepsTorch = nil, true
+			b, err = w.attemptFromEmpty()
+		}
 	}
 	if err != nil {
 		_ = os.RemoveAll(dir) // first, because the disk may be full; the agent removes the rest
@@ -79,6 +83,8 @@ type builder struct {
 
 	variables []string       // for every command
 	replaced  *torchMismatch // of the previous attempt, or nil
+	// keepsTorch is set after an optional replacement of PyTorch has failed.
+	keepsTorch bool
 
 	// indexLacksUV is set if provideUV failed because no package index has uv, so that a retry
 	// would fail too.
@@ -112,6 +118,12 @@ func (w *builder) attempt() (*built, error) {
 	b.Virtual = exists(filepath.Join(env, "bin", "python"))
 	opened, unwatched := watcher.stop()
 	if err != nil {
+		// A setup may fail because of its PyTorch, for example if it checks for a GPU.
+		if !isSignal(err) && w.base == nil && w.replaced == nil && p.finish(opened, b) == nil {
+			if m, ok := errors.AsType[*torchMismatch](w.checkTorch(env, b.Inputs)); ok && m.replaceable {
+				return nil, m
+			}
+		}
 		return nil, err
 	}
 	if unwatched != nil {

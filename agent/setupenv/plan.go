@@ -40,7 +40,8 @@ type Plan struct {
 	Project string `json:"project,omitempty" cbor:"13,keyasint,omitempty"`
 	// Volumes are the mount points in Files, which the setup neither reads nor writes.
 	Volumes []string `json:"volumes,omitempty" cbor:"14,keyasint,omitempty"`
-	// CUDA is the version that the driver of the job's GPUs supports, and Driver is its own; "": no NVIDIA GPU.
+	// CUDA is the version that the driver of the job's GPUs supports, and Driver is the driver's
+	// version. Both are "" without an NVIDIA GPU.
 	CUDA   string `json:"cuda,omitempty" cbor:"15,keyasint,omitempty"`
 	Driver string `json:"driver,omitempty" cbor:"16,keyasint,omitempty"`
 }

@@ -180,6 +180,8 @@ func (j *job) why() (reason, advice string) {
 		return "the host's Python changed", ""
 	case last.GPU != j.want.GPU:
 		return "the GPU architecture is " + cmp.Or(j.want.GPU, "none") + ", previously " + cmp.Or(last.GPU, "none"), ""
+	case last.CUDA == "" && j.want.CUDA != "":
+		return "it was not built for CUDA " + j.want.CUDA, ""
 	case last.CUDA != j.want.CUDA, last.Compat != j.want.Compat:
 		return "the GPU driver changed", ""
 	default:

@@ -17,8 +17,8 @@ import (
 )
 
 // A PyTorch that is too new for the driver only warns, and most programs then compute on the CPU. So
-// a build that ends with one is repeated with the same versions from PyTorch's index, or fails. All
-// other builds never contact that index. Only major versions count: a driver for CUDA 12.2 runs 12.8.
+// a build that ends with one is repeated with the same versions from PyTorch's index, or fails. No
+// other build contacts that index. Only major versions count: a driver for CUDA 12.2 runs 12.8.
 
 // torchPackages are published for each CUDA version, and must agree on it.
 var torchPackages = []string{"torch", "torchvision", "torchaudio", "torchcodec", "xformers"}
@@ -28,8 +28,10 @@ const (
 	otherFrameworks = `^(jax-cuda.*|tensorflow(-gpu)?|tf-nightly|cupy.*|onnxruntime-gpu|paddlepaddle-gpu|mxnet-cu.*|mlx-cuda.*|tensorrt.*|` +
 		`numba-cuda|pycuda|warp-lang|taichi|cudf.*|cuml.*|faiss-gpu.*|xgboost|catboost|ctranslate2|llama-cpp-python)$`
 	// sourceChoice matches a line that chooses an index, or a build of PyTorch by pinning its libraries.
-	sourceChoice = `(?im)^([^#\n]*(index[-_]url|no[-_]index|find[-_]links|torch[-_]backend|(--|uv[._]|\[\[)(default[-_])?index\b|` +
-		`pip[^;&|\n]* -[if]|nvidia-[\w-]+-cu\d)|\s*-[if])`
+	sourceChoice = `(?im)index[-_]url|no[-_]index|find[-_]links|torch[-_]backend|(--|uv[._]|\[\[)(default[-_])?index\b|` +
+		`\[\[tool\.\w+\.source|nvidia-[\w-]+-cu\d|(pip[^;&|\n]* |^\s*)(?-i:-[if])`
+	// notAChoice matches comments, line continuations, and settings that name the default index.
+	notAChoice = `(?im)(^|\s)#.*|\\\r?\n|\S*(index[-_]url|-i)[ ="']+https://pypi\.org/simple/?`
 )
 
 func majorOf(version string) int {
@@ -46,7 +48,8 @@ func (p Plan) hasCompat() bool {
 		libraries, _ := filepath.Glob(filepath.Join(dir, "libcuda.so.*"))
 		for _, library := range libraries {
 			isNewer := p.Driver != "" && majorOf(strings.TrimPrefix(filepath.Base(library), "libcuda.so.")) > majorOf(p.Driver)
-			if isNewer || strings.Contains(dir, "compat") {
+			// A library with a version must be newer than the driver. Otherwise it belongs to an older toolkit.
+			if isNewer || (strings.Contains(dir, "compat") && (len(libraries) == 1 || p.Driver == "")) {
 				return true
 			}
 		}
@@ -71,11 +74,12 @@ type torchMismatch struct {
 	installed   map[string]distribution
 	cuda        int  // see torchCUDA
 	replaceable bool // nobody has chosen this build, or where it comes from
+	optional    bool // the job may use its GPU through another framework, so it must not fail
 }
 
 func (m *torchMismatch) Unwrap() error { return m.failure }
 
-// checkTorch returns a *torchMismatch if the job needs PyTorch to use its GPU, and that cannot.
+// checkTorch returns a *torchMismatch if the environment's PyTorch is too new for the driver.
 func (w *builder) checkTorch(env string, inputs []input) error {
 	if w.CUDA == "" || w.Image != "" || w.want.Compat || exists(filepath.Join(env, "cuda-compat")) { // conda's package
 		return nil
@@ -92,12 +96,13 @@ func (w *builder) checkTorch(env string, inputs []input) error {
 	if cuda <= majorOf(w.CUDA) {
 		return nil
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Keys(installed)), regexp.MustCompile(otherFrameworks).MatchString) {
-		return nil
-	}
 	isChosen := func(name string) bool { return !installed[name].isPublished() }
 	m := &torchMismatch{installed: installed, cuda: cuda}
 	m.replaceable = installed["torch"].version != "" && !slices.ContainsFunc(torchPackages, isChosen) && !w.choosesSource(inputs)
+	m.optional = slices.ContainsFunc(slices.Collect(maps.Keys(installed)), regexp.MustCompile(otherFrameworks).MatchString)
+	if m.optional && (!m.replaceable || w.keepsTorch) {
+		return nil
+	}
 	m.failure = w.driverFailure(m, w.torchAdvice(installed, false))
 	return m
 }
@@ -110,7 +115,8 @@ func (d distribution) isPublished() bool {
 // choosesSource reports whether the host, the job or its project decides where PyTorch comes from.
 func (j *job) choosesSource(inputs []input) bool {
 	pip := pipSettings()
-	if pip["index-url"]+pip["extra-index-url"]+pip["find-links"] != "" || isTrue(pip["no-index"]) {
+	index := strings.TrimPrefix(strings.TrimSuffix(pip["index-url"], "/"), "https://pypi.org/simple")
+	if index+pip["extra-index-url"]+pip["find-links"] != "" || isTrue(pip["no-index"]) {
 		return true
 	}
 	if j.replacesEnvironment() || regexp.MustCompile(`\b(uv|pip)[ -]sync\b`).MatchString(j.Text) {
@@ -122,12 +128,13 @@ func (j *job) choosesSource(inputs []input) bool {
 		texts = append(texts, string(text))
 	}
 	for _, in := range inputs {
-		if slices.Contains([]string{".txt", ".in", ".toml", ".lock", ".sh", ".conf"}, path.Ext(string(in.Path))) {
+		if slices.Contains([]string{".txt", ".in", ".toml", ".lock", ".sh", ".conf", ".mk", ""}, path.Ext(string(in.Path))) {
 			text, _ := j.files.root.ReadFile(string(in.Path)) // it may be gone
 			texts = append(texts, string(text))
 		}
 	}
-	return slices.ContainsFunc(append(texts, j.Text), regexp.MustCompile(sourceChoice).MatchString)
+	ignored, choice := regexp.MustCompile(notAChoice), regexp.MustCompile(sourceChoice)
+	return slices.ContainsFunc(append(texts, j.Text), func(text string) bool { return choice.MatchString(ignored.ReplaceAllString(text, " ")) })
 }
 
 // installTorch installs the PyTorch of w.replaced in a build for the driver. The installers that run
@@ -152,9 +159,10 @@ func (w *builder) installTorch(env string) error {
 	if err != nil {
 		return err
 	}
-	if err = in.provideUV(); err == nil {
-		err = in.pipInstall(in.log, w.local.withRole(packagelist.Editable), append(wanted, "--torch-backend", "auto", "--constraint", constraints)...)
+	if err := in.provideUV(); err != nil {
+		return fmt.Errorf("install uv to get a PyTorch for the NVIDIA driver %s: %w", w.Driver, err)
 	}
+	err = in.pipInstall(in.log, w.local.withRole(packagelist.Editable), append(wanted, "--torch-backend", "auto", "--constraint", constraints)...)
 	cuda := torchCUDA(env) // without a CUDA build, uv takes the one for CPUs
 	switch e, _ := errors.AsType[*uvError](err); {
 	case isSignal(err):

@@ -12,12 +12,15 @@ func onCUDA12(setup string) Plan { return Plan{Text: setup, CUDA: "12.2", Driver
 
 func TestAJobGetsItsPyTorchInABuildForTheDriver(t *testing.T) {
 	for name, c := range map[string]struct{ setup, list, want string }{
-		"pip":           {"pip install torchvision six", "", "six=2 torch=2+cu128 torchvision=1+cu128 "},
-		"uv":            {"uv pip install torch", "", "torch=2+cu128 "},
-		"local version": {"true", "install torch==1\n", "torch=1+cu128 "},
-		"setup's pin":   {"pip install torch==1", "install torch==2\n", "torch=1+cu128 "},
-		"kept version":  {"pip install torch", "keep torch==1\n", "torch=1+cu128 "},
-		"commented out": {"pip install torch # --index-url x", "", "torch=2+cu128 "},
+		"pip":                    {"pip install torchvision six", "", "six=2 torch=2+cu128 torchvision=1+cu128 "},
+		"uv":                     {"uv pip install torch", "", "torch=2+cu128 "},
+		"local version":          {"true", "install torch==1\n", "torch=1+cu128 "},
+		"setup's pin":            {"pip install torch==1", "install torch==2\n", "torch=1+cu128 "},
+		"kept version":           {"pip install torch", "keep torch==1\n", "torch=1+cu128 "},
+		"with another framework": {"pip install torch cupy", "", "cupy=1 torch=2+cu128 "},
+		"a setup that checks":    {"pip install torch; read has <$RC_ENV/has/torch || :; [ $has = torch=2+cu128 ]", "", "torch=2+cu128 "},
+		"the default index":      {": --index-url https://pypi.org/simple; pip install torch", "", "torch=2+cu128 "},
+		"commented out":          {"pip install torch # --index-url x", "", "torch=2+cu128 "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newPythonHost(t)
@@ -30,16 +33,19 @@ func TestAJobGetsItsPyTorchInABuildForTheDriver(t *testing.T) {
 func TestAJobWhosePyTorchCannotUseTheDriverDoesNotStart(t *testing.T) {
 	const ownChoice = "torch==2+cu126"
 	for name, c := range map[string]struct{ setup, file, variable, want string }{
-		"offline":          {variable: "FAKE_TORCH=offline", want: "could not download"},
-		"only a CPU build": {variable: "FAKE_TORCH=None", want: "'torch<2'"},
-		"pip's index":      {variable: "PIP_INDEX_URL=http://index.invalid", want: ownChoice},
-		"uv's index":       {variable: "UV_INDEX=http://index.invalid", want: ownChoice},
-		"own backend":      {variable: "UV_TORCH_BACKEND=cu130", want: ownChoice},
-		"index in setup":   {setup: "pip install -i x torch", want: ownChoice},
-		"index in a list":  {file: "--extra-index-url x", want: ownChoice},
-		"pinned libraries": {file: "nvidia-cudnn-cu13==9", want: ownChoice},
-		"own build":        {setup: "pip install torch; " + record("torch.dist-info", "torch", "2+cu130"), want: ownChoice},
-		"lock file":        {setup: "pip install torch; : uv sync", want: "[tool.uv.sources]"},
+		"offline":                {variable: "FAKE_TORCH=offline", want: "could not download"},
+		"only a CPU build":       {variable: "FAKE_TORCH=None", want: "'torch<2'"},
+		"pip's index":            {variable: "PIP_INDEX_URL=http://index.invalid", want: ownChoice},
+		"uv's index":             {variable: "UV_INDEX=http://index.invalid", want: ownChoice},
+		"own backend":            {variable: "UV_TORCH_BACKEND=cu130", want: ownChoice},
+		"index in setup":         {setup: "pip install -i x torch", want: ownChoice},
+		"index on a second line": {setup: "pip install torch \\\n -i x", want: ownChoice},
+		"index after a fragment": {file: "x#egg=y --index-url x", want: ownChoice},
+		"source of Poetry":       {file: "[[tool.poetry.source]]", want: ownChoice},
+		"index in a list":        {file: "--extra-index-url x", want: ownChoice},
+		"pinned libraries":       {file: "nvidia-cudnn-cu13==9", want: ownChoice},
+		"own build":              {setup: "pip install torch; " + record("torch.dist-info", "torch", "2+cu130"), want: ownChoice},
+		"lock file":              {setup: "pip install torch; : uv sync", want: "[tool.uv.sources]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := onCUDA12(cmp.Or(c.setup, "cat r.txt; pip install torch"))
