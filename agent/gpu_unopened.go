@@ -31,8 +31,13 @@ func (a *agent) watchUnopened(ctx context.Context, j *job) {
 			break
 		}
 	}
+	const visible = "CUDA_VISIBLE_DEVICES"
+	given := ""
+	if slices.Contains(spec.Derived, visible) {
+		given = spec.Env[visible]
+	}
 	for clock.Sleep(ctx, wire.UnopenedAfter) == nil && a.health.Unopened(j.onGPUs()) {
-		hidden := gpu.HidesGPUs(j.handle.Tree(), spec.Env)
+		hidden := gpu.HidesGPUs(j.handle.Tree(), given, len(j.devices))
 		a.mu.Lock()
 		j.unopened = &wire.UnopenedJob{JobRef: model.JobRef{Job: j.job, Lease: j.lease}, Hidden: hidden}
 		a.mu.Unlock()

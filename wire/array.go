@@ -94,7 +94,7 @@ type Array struct {
 	RepeatedBy []string `json:"repeated_by,omitempty"`
 	// Message is why the rest of the array was cancelled, if it was.
 	Message string `json:"message,omitempty"`
-	// UnopenedGPU is that of the first member that has one. It is omitted from lists of jobs.
+	// UnopenedGPU is the warning of the first member that has one. It is omitted from lists of jobs.
 	UnopenedGPU *UnopenedGPU `json:"unopened_gpu,omitempty"`
 
 	SubmittedAt time.Time  `json:"submitted_at"`

@@ -30,7 +30,7 @@ type UnopenedGPU struct {
 func UnusedGPUAdvice(cuda string) string {
 	build := "CUDA"
 	if cuda != "" {
-		build += " " + cuda + " (the driver's version)"
+		build += " " + cuda + " or older"
 	}
 	return "check that its framework is built for " + build + " and that it does not change CUDA_VISIBLE_DEVICES; if it needs no GPU, use --gpus 0"
 }

@@ -2,6 +2,7 @@ package gpu
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"rcd/agent/probe"
@@ -17,7 +18,10 @@ func (h *Health) Unopened(job Job) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m := h.meters[job]
-	if m == nil || !m.unopened || m.Used.PeakGPUBytes > 0 {
+	if m == nil || !m.unopened {
+		return false
+	}
+	if m.Used.PeakGPUBytes > 0 || m.Used.GPUPercentSum > 0 { // a short process may run between two reads
 		return false
 	}
 	return len(m.Devices) > 0 && len(m.Used.Conditions()) == len(m.Devices)
@@ -51,11 +55,13 @@ func (h *Health) mayWorkFor(l *lease, p probe.Process) bool {
 }
 
 // HidesGPUs reports whether a process of a job was started with a CUDA_VISIBLE_DEVICES that may hide the
-// job's GPUs. given is the environment with which the job was started.
-func HidesGPUs(job proc.Target, given map[string]string) bool {
-	own := strings.Split(given[cudaVisible], ",")
+// job's GPUs. given is the value that the agent chose, or "", and count is the number of GPUs.
+func HidesGPUs(job proc.Target, given string, count int) bool {
+	own := strings.FieldsFunc(given, func(r rune) bool { return r == ',' })
 	return slices.ContainsFunc(proc.Values(job, cudaVisible), func(value string) bool {
 		first, _, _ := strings.Cut(value, ",") // CUDA ignores everything from the first invalid entry on
-		return first != "0" && !slices.Contains(own, first)
+		index, err := strconv.ParseUint(first, 10, 16)
+		isOwnIndex := err == nil && int(index) < count
+		return !isOwnIndex && !slices.Contains(own, first)
 	})
 }

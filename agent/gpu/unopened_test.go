@@ -63,7 +63,7 @@ func TestAJobIsUnopenedOnlyIfEveryReadShowsIt(t *testing.T) {
 func TestOnlyAnotherFirstDeviceHidesTheGPUs(t *testing.T) {
 	for entry, want := range map[string]bool{
 		cudaVisible + "=": true, cudaVisible + "=-1": true, cudaVisible + "=3": true,
-		cudaVisible + "=0": false, cudaVisible + "=GPU-b": false, cudaVisible + "=GPU-a,GPU-b": false, "OTHER=": false,
+		cudaVisible + "=1": false, cudaVisible + "=GPU-b": false, cudaVisible + "=GPU-a,GPU-b": false, "OTHER=": false,
 	} {
 		cmd := exec.Command("sh", "-c", "echo; read line")
 		cmd.Env = []string{entry}
@@ -74,7 +74,7 @@ func TestOnlyAnotherFirstDeviceHidesTheGPUs(t *testing.T) {
 		}
 		_, readErr := stdout.Read(make([]byte, 1)) // the environment is readable only after the exec has completed
 		id, err := proc.Identify(cmd.Process.Pid)
-		if got := HidesGPUs(proc.Target{Root: id}, map[string]string{cudaVisible: "GPU-a,GPU-b"}); got != want {
+		if got := HidesGPUs(proc.Target{Root: id}, "GPU-a,GPU-b", 2); got != want {
 			t.Errorf("%s: got %t, want %t (%v)", entry, got, want, errors.Join(readErr, err))
 		}
 		_, _ = stdin.Close(), cmd.Wait()

@@ -28,7 +28,7 @@ func (a *app) hints(c *client.Client) diagnosis.Finder {
 }
 
 // warnOfUnopenedGPU prints a warning about a running job, but only for the first of several jobs. With
-// a final object, it leaves the warning to confirmUnopenedGPU.
+// -o json, it leaves the warning to confirmUnopenedGPU.
 func (a *app) warnOfUnopenedGPU(w *wire.UnopenedGPU) {
 	if a.unopened.CompareAndSwap(nil, w) && a.outcome == nil {
 		a.sayAhead(suggest.Text("warning: " + describe.UnopenedText(w)))
@@ -49,7 +49,7 @@ func (a *app) confirmUnopenedGPU(c *client.Client) {
 // unusedGPUHint returns the hint for a finished job that did not use its GPU, unless it would repeat a
 // warning. The final object always has it.
 func (a *app) unusedGPUHint(j *wire.Job) string {
-	if a.unopened.Load() != nil && a.outcome == nil {
+	if w := a.unopened.Load(); w != nil && w.JobID == j.ID && a.outcome == nil {
 		return ""
 	}
 	return diagnosis.UnusedGPUHint(j)
