@@ -372,7 +372,7 @@ func TestAScriptOnAPartNeverHasBothVariablesOfJAX(t *testing.T) {
 	for i, c := range []struct{ script, want string }{
 		{"export XLA_CLIENT_MEM_FRACTION=0.1", "XLA_CLIENT_MEM_FRACTION=0.1"},
 		{"export XLA_PYTHON_CLIENT_MEM_FRACTION=0.1", "XLA_PYTHON_CLIENT_MEM_FRACTION=0.1"},
-		{"# export XLA_CLIENT_MEM_FRACTION=0.1", "XLA_CLIENT_MEM_FRACTION=0.233"},
+		{"false && export XLA_CLIENT_MEM_FRACTION=0.1", "XLA_CLIENT_MEM_FRACTION=0.233"},
 	} {
 		dir := t.TempDir()
 		if err := os.WriteFile(dir+"/run.sh", []byte(c.script+"\nenv | grep ^XLA_ >seen"), 0o600); err != nil {

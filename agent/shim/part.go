@@ -76,11 +76,8 @@ func followImageForPyTorch(env map[string]string, image container.Image) {
 
 // followScriptsForJAX gives JAX's cap the name that the job's scripts use.
 func (f *finder) followScriptsForJAX() {
-	jaxalloc.FollowScripts(f.Env, strings.Join(f.Command, " "), func(name string) string {
+	jaxalloc.FollowScripts(f.Env, f.Command, f.Cwd, func(name string) string {
 		f.waitFor("a script of the job")
-		if !filepath.IsAbs(name) {
-			name = filepath.Join(f.Cwd, name)
-		}
 		source, _ := f.volumeSource(f.inDirectory(name))
 		return source
 	})

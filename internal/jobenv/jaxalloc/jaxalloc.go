@@ -8,11 +8,10 @@ package jaxalloc
 import (
 	"io"
 	"os"
-	"regexp"
-	"slices"
 	"strings"
 
 	"rcd/internal/jobenv/hostenv"
+	"rcd/internal/jobenv/script"
 )
 
 // The two names of the variable.
@@ -21,14 +20,8 @@ const (
 	OldEnv = "XLA_PYTHON_CLIENT_MEM_FRACTION"
 )
 
-// These limits keep FollowScripts from delaying a job's start.
-const (
-	maxScripts     = 64
-	maxScriptBytes = 1 << 20
-)
-
-// scriptName matches the path of a shell script, a Python script or a file of variables.
-var scriptName = regexp.MustCompile(`[\w./-]*\.(?:sh|bash|py|env)\b`)
+// maxScriptBytes keeps a large file from delaying a job's start.
+const maxScriptBytes = 256 << 10
 
 // hasDefault reports whether OldEnv has the value that the job's host gave it.
 func hasDefault(env map[string]string) bool {
@@ -52,35 +45,25 @@ func Rename(env map[string]string) {
 }
 
 // FollowScripts calls Rename if the job sets Env, or if its code mentions Env but not OldEnv. Its code
-// is the text of a command, the scripts that the text names, and those that they name. locate returns
-// the file for a name in the code. Files that cannot be read are skipped.
-func FollowScripts(env map[string]string, command string, locate func(name string) string) {
+// is the command, which starts in cwd, and what script.Walk finds. locate returns where the caller can
+// read a path of the job. Files that cannot be read are skipped.
+func FollowScripts(env map[string]string, command []string, cwd string, locate func(path string) string) {
 	if !hasDefault(env) {
 		return
 	}
-	code := withScripts(command, locate)
-	if env[Env] != "" || (strings.Contains(code, Env) && !strings.Contains(code, OldEnv)) {
+	var usesNew, usesOld bool
+	search := func(text string) {
+		code := script.WithoutComments(text)
+		usesNew = usesNew || strings.Contains(code, Env)
+		usesOld = usesOld || strings.Contains(code, OldEnv)
+	}
+	search(strings.Join(command, " "))
+	for _, text := range script.Walk(command, cwd, func(path string) string { return readScript(locate(path)) }) {
+		search(text)
+	}
+	if env[Env] != "" || (usesNew && !usesOld) {
 		Rename(env)
 	}
-}
-
-// withScripts returns the text of a command, followed by that of its scripts.
-func withScripts(command string, locate func(name string) string) string {
-	var code strings.Builder
-	var names []string
-	add := func(text string) {
-		code.WriteString(text + "\n")
-		for _, name := range scriptName.FindAllString(text, -1) {
-			if len(names) < maxScripts && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-	}
-	add(command)
-	for i := 0; i < len(names); i++ {
-		add(readScript(locate(names[i])))
-	}
-	return code.String()
 }
 
 func readScript(path string) string {

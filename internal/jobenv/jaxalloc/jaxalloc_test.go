@@ -1,6 +1,7 @@
 package jaxalloc
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -17,29 +18,37 @@ func fromHost(name string) map[string]string {
 
 func TestTheCapHasTheNameThatTheJobUses(t *testing.T) {
 	dir := t.TempDir()
+	const sets = `os.environ["XLA_CLIENT_MEM_FRACTION"] = ".1"`
 	for name, text := range map[string]string{
-		"run.sh":   "source ./run.sh\npython3 new.py --fast",
-		"new.py":   `os.environ["XLA_CLIENT_MEM_FRACTION"] = ".1"`,
-		".env":     "XLA_CLIENT_MEM_FRACTION=.1",
-		"both.sh":  "unset XLA_CLIENT_MEM_FRACTION; export XLA_PYTHON_CLIENT_MEM_FRACTION=.1",
-		"plain.py": "import jax",
+		"job.slurm":       "source ./job.slurm\npython3 new.py --fast",
+		"new.py":          sets,
+		"imports.py":      "import jax\nfrom new import x",
+		"pkg/__main__.py": sets,
+		"pkg/train":       `source "$(dirname "$0")/vars.env"`,
+		"pkg/vars.env":    "XLA_CLIENT_MEM_FRACTION=.1",
+		"both.sh":         "unset XLA_CLIENT_MEM_FRACTION; export XLA_PYTHON_CLIENT_MEM_FRACTION=.1",
+		"plain.py":        "import jax\n# " + sets,
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+		file := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for command, want := range map[string]string{
-		"env XLA_CLIENT_MEM_FRACTION=.1 python3 plain.py": Env,
+	for line, want := range map[string]string{
+		"XLA_CLIENT_MEM_FRACTION=.1 python3 plain.py": Env,
 		"python3 new.py":                Env,
-		"bash run.sh":                   Env,
-		"sh -c '. ./.env; ./plain.py'":  Env,
+		"python3 imports.py":            Env,
+		"python3 -m pkg":                Env,
+		"bash job.slurm":                Env,
+		"pkg/train":                     Env,
+		"cd pkg && ./train":             Env,
 		"bash both.sh":                  OldEnv,
 		"python3 plain.py missing.py .": OldEnv,
 	} {
 		env := fromHost(OldEnv)
-		FollowScripts(env, command, func(name string) string { return filepath.Join(dir, name) })
+		FollowScripts(env, []string{"sh", "-c", line}, dir, filepath.Clean)
 		if !maps.Equal(env, fromHost(want)) {
-			t.Errorf("%s: %v, want only %s", command, env, want)
+			t.Errorf("%s: %v, want only %s", line, env, want)
 		}
 	}
 }
@@ -47,7 +56,7 @@ func TestTheCapHasTheNameThatTheJobUses(t *testing.T) {
 func TestAJobsOwnValueIsKept(t *testing.T) {
 	env := fromHost(OldEnv)
 	env[Env] = "0.1"
-	FollowScripts(env, "", filepath.Clean)
+	FollowScripts(env, nil, ".", filepath.Clean)
 	if want := map[string]string{Env: "0.1"}; !maps.Equal(env, want) {
 		t.Errorf("got %v, want %v", env, want)
 	}

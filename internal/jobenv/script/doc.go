@@ -2,7 +2,7 @@
 // in scripts.
 //
 // It understands only common shell syntax and does not expand variables. Use its results for
-// warnings, never to change what a job runs.
+// warnings and defaults, never to change what a job runs.
 //
 // Start with command.go.
 package script

@@ -18,16 +18,11 @@ import (
 // This file blames a missing GPU on a job that set CUDA_VISIBLE_DEVICES itself. Research scripts
 // often select a GPU of the machine on which they were written.
 
-const (
-	visibleDevices = "CUDA_VISIBLE_DEVICES"
-	// searchedScripts limits the files that are read.
-	searchedScripts = 20
-)
+const visibleDevices = "CUDA_VISIBLE_DEVICES"
 
 type hiddenGPUPatterns struct {
 	noGPU      *regexp.Regexp // an error of a program that sees no GPU
 	assignment *regexp.Regexp // in a shell or in Python; its group is the rest of the line
-	scriptName *regexp.Regexp
 }
 
 var hiddenGPUTexts = sync.OnceValue(func() hiddenGPUPatterns {
@@ -38,7 +33,6 @@ var hiddenGPUTexts = sync.OnceValue(func() hiddenGPUPatterns {
 			`(?i)\b(cuda|gpus?) (is |are )?(not available|unavailable|not found)|invalid cuda .device=`,
 		),
 		assignment: regexp.MustCompile(`^[^#]*?(?:(?:^|[\s;&|(])` + visibleDevices + `=|environ\[["']` + visibleDevices + `["']\]\s*=\s*)([^=].*|$)`),
-		scriptName: regexp.MustCompile(`[\w./-]+\.(sh|bash|sbatch|slurm|py)\b`),
 	}
 })
 
@@ -68,45 +62,19 @@ func (q *inquiry) findHidingAssignment() string {
 	if q.Root == "" || job.OutsideFiles(q.Job.Cwd) {
 		return ""
 	}
-	cwd := filepath.Join(q.Root, q.Job.Cwd)
-	var scripts []string
-	add := func(name string) {
-		if localpath.Within(name, q.Root) && len(scripts) < searchedScripts && !slices.Contains(scripts, name) {
-			scripts = append(scripts, name)
+	read := func(name string) string {
+		if !localpath.Within(name, q.Root) {
+			return ""
 		}
+		return q.text(name)
 	}
-	addNamed := func(dir, text string) {
-		for _, name := range hiddenGPUTexts().scriptName.FindAllString(text, -1) {
-			add(script.Call{File: name, Dir: dir}.Path(cwd))
-		}
-	}
-	for _, call := range script.Calls(q.Job.Command) {
-		if call.ByShell || strings.Contains(call.File, "/") { // others are found in PATH
-			add(call.Path(cwd))
-		}
-		addNamed(call.Dir, strings.Join(call.Args, " "))
-	}
-	for i := 0; i < len(scripts); i++ { // the list grows
-		text := q.text(scripts[i])
+	for file, text := range script.Walk(q.Job.Command, filepath.Join(q.Root, q.Job.Cwd), read) {
 		if line := hidingLine(text, gpus); line > 0 {
-			name, _ := filepath.Rel(q.Root, scripts[i]) // it is below Root
+			name, _ := filepath.Rel(q.Root, file) // it is below Root
 			return fmt.Sprintf("line %d of %q", line, filepath.ToSlash(name))
-		}
-		if filepath.Ext(scripts[i]) != ".py" {
-			addNamed("", withoutComments(text))
 		}
 	}
 	return ""
-}
-
-func withoutComments(text string) string {
-	var code strings.Builder
-	for line := range strings.Lines(text) {
-		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
-			code.WriteString(line)
-		}
-	}
-	return code.String()
 }
 
 // hidingLine returns the number of the first line whose assignment may hide all GPUs, or 0.

@@ -20,6 +20,7 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/internal/jobenv/jaxalloc"
 	"rcd/internal/jobenv/lastline"
+	"rcd/internal/jobenv/script"
 	"rcd/model"
 )
 
@@ -59,7 +60,7 @@ func (c *Process) RunScript(ctx context.Context) error {
 	if env["PWD"], err = b.enterDir(hosts[0]); err != nil {
 		return err
 	}
-	jaxalloc.FollowScripts(env, string(b.Script), filepath.Clean)
+	jaxalloc.FollowScripts(env, []string{"sh", "-c", script.WithoutComments(string(b.Script))}, ".", filepath.Clean)
 	if b.Umask != nil && host["USER"] == b.User { // with the mask 077, another account would hide the output
 		syscall.Umask(*b.Umask)
 	}

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"bytes"
 	"cmp"
 	"maps"
 	"path/filepath"
@@ -23,6 +22,14 @@ func ofTaskHost(name string) bool {
 	return strings.HasSuffix(name, "_VISIBLE_DEVICES")
 }
 
+// words returns the command of the step.
+func (s *stepStart) words() (command []string) {
+	for _, word := range s.Command {
+		command = append(command, string(word))
+	}
+	return command
+}
+
 // environment returns the variables of a task. host has those of the job inside, and bin is the directory of the
 // commands of Slurm.
 func (s *stepStart) environment(host variables, bin string, localID int) variables {
@@ -41,7 +48,7 @@ func (s *stepStart) environment(host variables, bin string, localID int) variabl
 		}
 	}
 	env.useDefaultsOf(host)
-	jaxalloc.FollowScripts(env, string(bytes.Join(s.Command, []byte(" "))), filepath.Clean)
+	jaxalloc.FollowScripts(env, s.words(), ".", filepath.Clean)
 	hostenv.UseSetupOf(host, env, env[hostenv.SetupEnv])
 	env.setHostname()
 	if gpus := s.gpus(host); gpus != "" {

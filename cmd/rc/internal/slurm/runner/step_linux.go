@@ -152,10 +152,7 @@ func (h *stepHost) prepare() (err error) {
 // startTask starts a task, and sends it to exits when it has ended. As in Slurm, the exit code of a task that cannot
 // start is the number of the error.
 func (h *stepHost) startTask(t *hostTask, env variables, exits chan<- *hostTask) {
-	cmd := &exec.Cmd{Env: env.pairs(), SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
-	for _, word := range h.Command {
-		cmd.Args = append(cmd.Args, string(word))
-	}
+	cmd := &exec.Cmd{Args: h.words(), Env: env.pairs(), SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
 	cmd.Path = findProgram(cmd.Args[0], env["PATH"])
 	copied, err := h.start(t, cmd)
 	go func() {
