@@ -377,3 +377,25 @@ func TestAReaderWhoseSourceIsGoneContinuesInItsDirectory(t *testing.T) {
 	l.ok(exited(other, "i1", 0))
 	l.wantStart(j, "b", "reuse")
 }
+
+func TestAReleasedReadersPreferredHostMayLagUntilItsArrayIsStored(t *testing.T) {
+	l := hostsThatServe(t, "a", "b")
+	array := seeds(2)
+	array.Jobs[0].Selector, array.Jobs[0].Results = "vram", []string{"."}
+	number := l.ok(array).Array.Number
+	spec := gpus(1, 0, 0)
+	spec.From = []model.Dependency{{Job: number, Array: true}}
+	spec.After = spec.From
+	j := l.queued(spec)
+	first, second := l.run(l.job(1)), l.run(l.job(2))
+	l.many(&command.HostDrain{Host: "a"}, &command.HostDrain{Host: "b"}, exited(first, "i1", 0), exited(second, "i1", 0))
+	l.ok(stopWaiting(j))
+	l.ok(stored(first, "1"))
+	if err := l.m.Check(); err != nil {
+		t.Fatal(err)
+	}
+	l.ok(stored(second, "2"))
+	if host := l.job(j.Number).FetchFrom(); host != "" {
+		t.Errorf("the job prefers host %s after all results are stored", host)
+	}
+}

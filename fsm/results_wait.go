@@ -459,6 +459,11 @@ func (c *checker) work(j *model.Job) {
 	}
 }
 
+func (v *View) isUploadingArray(d model.Dependency) bool {
+	members, _ := v.tallies.all.Get(d.Job)
+	return d.Array && members.uploading > 0
+}
+
 // waits verifies that Work.Read, gates and host pinning match what settleWork would derive.
 func (c *checker) waits() {
 	var needs needCache
@@ -470,7 +475,11 @@ func (c *checker) waits() {
 		if !awaitsResults(j) {
 			continue
 		}
-		if n := c.v.needOf(j, &needs); n.gone != "" || !n.isApplied(j) {
+		n := c.v.needOf(j, &needs)
+		if isReleased(j) && slices.ContainsFunc(j.From, c.v.isUploadingArray) {
+			n.fetch = j.FetchFrom() // noteWork updates the preferred host only after the last upload
+		}
+		if n.gone != "" || !n.isApplied(j) {
 			c.found("job %d is bound to %q at the gates %b, and needs %+v", j.Number, j.BoundTo(), j.Gates, n)
 		}
 	}
