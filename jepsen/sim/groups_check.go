@@ -230,6 +230,9 @@ func (s *step) harmlessChange() {
 		if was.State == model.JobQueued && len(was.RefusedBy) > 0 && is.End == model.EndStartFailed && s.restricts(was) {
 			continue // refusedEnd checks that no eligible host remains
 		}
+		if was.State == model.JobQueued && is.End == model.EndDependency {
+			continue // it follows a parent, whose end this loop checks
+		}
 		killed := is.KillRequested && !was.KillRequested && is.KillCause != model.KillPreempted && !s.now.IsLent(is)
 		keptClaim := was.State == model.JobQueued && (was.HeldAfter != 0 || was.Takeover != nil)
 		if (killed || is.State.Terminal()) && !keptClaim {
