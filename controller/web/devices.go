@@ -58,6 +58,7 @@ func (v *visit) devices() (any, error) {
 	}
 	var devices []wire.DeviceView
 	var whole, parts wire.DeviceCounts
+	divided := map[string][]deviceGroup{} // by host
 	for _, h := range hosts {
 		p.HasRacks = p.HasRacks || h.Rack != ""
 		h.DiskTrouble = troubles[h.Name]
@@ -76,6 +77,7 @@ func (v *visit) devices() (any, error) {
 		}
 		unfiltered := p.Text == "" && !p.OnlyFree
 		if len(h.Devices) > 0 || unfiltered {
+			divided[h.Name], h.Devices = splitDivided(h.Devices)
 			shown, devices = append(shown, h), append(devices, h.Devices...)
 		}
 	}
@@ -83,7 +85,7 @@ func (v *visit) devices() (any, error) {
 	p.FreeParts, p.Parts = parts.Of(wire.DeviceFree), parts.Total
 	a := v.activityOf(devices, timeline)
 	for i := range shown {
-		shown[i].show(a, v.now())
+		shown[i].showWith(divided[shown[i].Name], a, v.now())
 	}
 	p.Partial = a.partial
 	p.Racks = byRack(shown, hosts)
@@ -116,6 +118,9 @@ func canTake(d *wire.DeviceView) bool {
 }
 
 func matches(d *wire.DeviceView, text string) bool {
+	if text == "" {
+		return true
+	}
 	words := []string{d.Device.ID, d.Holder, d.JobID, d.Kind, d.Reason, d.QuarantineReason, d.Group}
 	for _, l := range d.Device.Labels {
 		words = append(words, l.Key+"="+l.Value)

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -32,7 +33,9 @@ func TestPagesDoNotCountPartsAsGPUs(t *testing.T) {
 	b := open(t, api, false)
 	for path, wanted := range map[string][]string{
 		"/":                       {"1 of 1 device free", "1 of 2 GPU parts free"},
-		"/devices":                {"1 of 1 device free; 1 of 2 GPU parts free", "2 parts of A100", "1 × A100", "waits for the job on box0:gpu0"},
+		"/devices":                {"1 of 1 device free; 1 of 2 GPU parts free", "2 parts of A100", "1 × A100", "2 parts: 1 claimed, 1 free"},
+		"/devices?q=2of2":         {"gpu0-2of2", "waits for the job on box0:gpu0"},
+		"/hosts/box0":             {"gpu0-1of2", "waits for the job on box0:gpu0"},
 		"/devices/box0:gpu0-1of2": {"--vram", "<dt>Time limit</dt><dd>30"},
 		"/cluster":                {"1 &#43; 2 parts"},
 		"/holds/new":              {`name="vram"`},
@@ -43,12 +46,44 @@ func TestPagesDoNotCountPartsAsGPUs(t *testing.T) {
 				t.Errorf("%s does not contain %q", path, text)
 			}
 		}
-		if path == "/devices" && strings.Index(page, "gpu0-2of2") > strings.Index(page, "box0:gpu1") {
+		if path == "/devices" && strings.Index(page, "<b>gpu0</b>") > strings.Index(page, "box0:gpu1") {
 			t.Error("the parts of gpu0 are listed after gpu1")
 		}
 	}
 	if status, _ := b.post("/holds", url.Values{"hours": {"1"}, "vram": {"lots"}}); status != 400 || api.posted != nil {
 		t.Errorf("a hold with an invalid size: status %d, requests %q", status, api.posted)
+	}
+}
+
+// dividedLab returns a cluster whose GPUs have 16 parts, each with a job of its own.
+func dividedLab(hosts int) *fakeAPI {
+	bodies := lab(1, 1, 1)
+	var all []wire.Host
+	var devices []wire.DeviceView
+	labels := []wire.Label{{Key: "model", Value: "A100"}, {Key: "vram", Value: "5G"}, {Key: model.PartLabel, Value: "true"}}
+	for h := range hosts {
+		host := fmt.Sprint("box", h)
+		all = append(all, wire.Host{Name: host})
+		for i := range 8 * 16 {
+			gpu := fmt.Sprint("gpu", i/16)
+			name := fmt.Sprintf("%s-%dof16", gpu, i%16+1)
+			devices = append(devices, wire.DeviceView{
+				Device: wire.Device{ID: host + ":" + name, Host: host, Name: name, State: "busy", Labels: labels}, PartOf: host + ":" + gpu,
+				JobID: fmt.Sprint("j-", len(devices)+1), Holder: []string{"bob", "ann"}[i%2], Command: []string{"python", "train.py"},
+			})
+		}
+	}
+	bodies["/v1/hosts"], bodies["/v1/devices"] = all, devices
+	return &fakeAPI{bodies: bodies}
+}
+
+func TestTheDevicesPageHasOneRowForEachDividedGPU(t *testing.T) {
+	b := open(t, dividedLab(2), false)
+	for path, summary := range map[string]string{"/devices": "16 parts: 16 busy", "/devices?q=ann": "8 parts: 8 busy"} {
+		_, page := b.get(path)
+		if rows := strings.Count(page, `<li class="occupied`); rows != 16 || strings.Count(page, summary) != 16 || !strings.Contains(page, "used by ann") {
+			t.Errorf("%s has %d rows, want 16 with %q and their users:\n%s", path, rows, summary, page)
+		}
 	}
 }
 

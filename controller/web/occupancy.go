@@ -80,6 +80,8 @@ type deviceGroup struct {
 	Job     *wire.Job // what the devices and the timeline know of the job or hold, or nil
 	// EndsBy and IdleSince are those of the period of the job.
 	EndsBy, IdleSince *time.Time
+	// Divided is set if the group stands for the parts of one GPU. Devices then has only that GPU's ID.
+	Divided *dividedGPU
 }
 
 // deviceLine is the hardware of a device with its current use.
