@@ -10,8 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"rcd/internal/codec"
 )
 
 // Ann and Bob have private groups, and share the group 4700.
@@ -249,26 +247,6 @@ func TestTheLastJobRemovesItsMountPoint(t *testing.T) {
 		h.want("ls scratch/a", "p")
 		h.start(bob, "scratch/a/p").sees("touch ../new $T/scratch/new; ls", "code")
 	})
-}
-
-func TestTheHelperWorksWithAShimThatTakesNoFiles(t *testing.T) {
-	h := newHost(t)
-	conn, theirs, err := socketPair()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer closeAll(conn, theirs)
-	// flock fails while the mount point is claimed.
-	o := order{Directory: h.top + "/job", Path: h.top + "/scratch/a/p", Cwd: h.top + "/job",
-		Program: "/bin/sh", Args: []string{"sh", "-c", "ls ../scratch/a/p; flock -n ../scratch/a true; echo $?"}}
-	if err := errors.Join(codec.WriteMessage(conn, o, maxOrder), syscall.Shutdown(int(conn.Fd()), syscall.SHUT_WR)); err != nil {
-		t.Fatal(err)
-	}
-	helper := h.command(root, h.top+"/rcd", "shim", Verb)
-	helper.ExtraFiles = []*os.File{theirs}
-	if out, err := helper.CombinedOutput(); string(out) != "code\n1\n" {
-		t.Errorf("got %q, %v; want the job's file and a locked mount point", out, err)
-	}
 }
 
 func TestADirectoryThatMustStayWritableIsNotCovered(t *testing.T) {

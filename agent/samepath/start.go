@@ -40,10 +40,8 @@ type order struct {
 	Env       []string          `cbor:"7,keyasint"`
 	Owners    owners            `cbor:"8,keyasint,omitempty"`
 	// Remount makes the helper join the namespace at namespaceFD, and start no program.
-	Remount bool `cbor:"9,keyasint,omitempty"`
-	// TakesFiles is false for a 0.7.0 shim, which starts the installed rcd as its helper.
-	TakesFiles bool     `cbor:"10,keyasint,omitempty"`
-	Volumes    []Volume `cbor:"11,keyasint,omitempty"`
+	Remount bool     `cbor:"9,keyasint,omitempty"`
+	Volumes []Volume `cbor:"11,keyasint,omitempty"`
 	// Earlier has the volumes that a remount must restore, by their Path.
 	Earlier map[string]mountedVolume `cbor:"12,keyasint,omitempty"`
 	Home    Home                     `cbor:"13,keyasint,omitzero"`
@@ -144,7 +142,6 @@ func withNamespace(sys syscall.SysProcAttr) *syscall.SysProcAttr {
 func (m *Mount) request(conn *os.File, o order) error {
 	o.Directory, o.Path, o.Needed = m.plan.Directory, m.plan.Path, m.plan.Needed
 	o.Home = m.plan.Home
-	o.TakesFiles = true
 	if os.Getuid() != 0 {
 		o.Owners = ownersAlong(o.Path)
 		maps.Copy(o.Owners, ownersAlong(o.Home.Path))
@@ -183,13 +180,10 @@ func (m *Mount) request(conn *os.File, o order) error {
 	return codec.WriteMessage(conn, report{}, maxOrder)
 }
 
-// refusal returns the report for an order that has failed.
-func (o order) refusal(err error) report {
+// refusalOf returns the report for an order that has failed.
+func refusalOf(err error) report {
 	r := report{Refusal: []byte(err.Error())}
 	r.Volume, _ = errors.AsType[*VolumeError](err)
-	if !o.TakesFiles { // a 0.7.0 shim does not know the other fields
-		return r
-	}
 	r.NoRight = errors.Is(err, errNoRight)
 	if dir, ok := errors.AsType[automounterError](err); ok {
 		r.Automounter = []byte(dir)
@@ -217,10 +211,10 @@ func Main() int {
 		err = cmp.Or(os.Chdir(o.Cwd), dropPrivileges())
 	}
 	if err != nil {
-		_ = codec.WriteMessage(conn, o.refusal(err), maxOrder) // a missing report also counts as a refusal
+		_ = codec.WriteMessage(conn, refusalOf(err), maxOrder) // a missing report also counts as a refusal
 		return 1
 	}
-	if codec.WriteMessage(conn, mounted, maxOrder) != nil || o.handOver(conn, files) != nil {
+	if codec.WriteMessage(conn, mounted, maxOrder) != nil || handOver(conn, files) != nil {
 		return 1
 	}
 	if o.Remount {
@@ -234,15 +228,8 @@ func Main() int {
 	return 1
 }
 
-// handOver sends the files to the shim and waits for its confirmation. If the shim takes no files,
-// the job inherits the claims, so that its mount point still counts as in use.
-func (o order) handOver(conn *os.File, files []*os.File) error {
-	if !o.TakesFiles {
-		for _, claim := range files[firstClaim:] {
-			_, _ = unix.Dup(int(claim.Fd())) // the copy survives exec; the job can also run without it
-		}
-		return nil
-	}
+// handOver sends the files to the shim and waits for its confirmation.
+func handOver(conn *os.File, files []*os.File) error {
 	if err := sendFiles(conn, files); err != nil {
 		return err
 	}

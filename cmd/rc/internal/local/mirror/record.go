@@ -23,11 +23,8 @@ import (
 const (
 	// format must be incremented when an older rc can no longer safely read the record. The record
 	// is encoded with gob, so the field names of the stored types must not change.
+	// Format 1 has state.Sent in place of state.Columns.
 	format = 2
-	// Format 2 replaces state.Sent with state.Columns. Projects with fewer than columnsFrom files
-	// gain little from that, so they stay in mapFormat, which rc 0.7 can read.
-	mapFormat   = 1
-	columnsFrom = 5000
 	// retention is how long uploads and fetched jobs stay in the record. Unfetched jobs do not
 	// expire, because hosts keep their results.
 	retention = 90 * 24 * time.Hour

@@ -1,8 +1,11 @@
 package mirror
 
 import (
+	"bytes"
+	"encoding/gob"
 	"errors"
-	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
 	"testing"
 
@@ -20,19 +23,31 @@ func TestSentFilesSurviveBothFormats(t *testing.T) {
 		}
 	}
 	p := newSandbox(t)
-	for _, step := range []struct{ files, format int }{{2, 1}, {columnsFrom, 2}, {2, 1}} {
-		want := map[string]*sentFile{"new": {}}
-		for i := range step.files {
-			want[fmt.Sprint(i)] = &sample
-		}
-		p.update(func(r *Record) { r.Sent = want })
+	want := map[string]*sentFile{"new": {}, "a": &sample, "b": &sample}
+	wantSent := func(format int) {
+		t.Helper()
 		lastSaved.Store(nil)
 		p.update(func(r *Record) {
-			if equal := reflect.DeepEqual(r.Sent, want); !equal || r.Format != step.format {
-				t.Errorf("%d files: format %d, want %d; equal: %v", step.files, r.Format, step.format, equal)
+			if equal := reflect.DeepEqual(r.Sent, want); !equal || r.Format != format {
+				t.Errorf("format %d, want %d; equal: %v", r.Format, format, equal)
 			}
 		})
 	}
+	var first bytes.Buffer
+	var file string
+	p.update(func(r *Record) {
+		r.Sent, file = want, filepath.Join(r.root.Name(), worktree.RecordFile)
+		stored := r.state
+		stored.Format = 1
+		if err := gob.NewEncoder(&first).Encode(stored); err != nil {
+			t.Fatal(err)
+		}
+	})
+	wantSent(2)
+	if err := os.WriteFile(file, first.Bytes(), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	wantSent(1)
 }
 
 func TestDamagedColumnsAreAnError(t *testing.T) {

@@ -34,10 +34,7 @@ func (r *Record) read() (err error) {
 // write replaces the record's file.
 func (r *Record) write() error {
 	stored := r.state
-	stored.Format = mapFormat
-	if len(r.Sent) >= columnsFrom {
-		stored.Format, stored.Sent, stored.Columns = format, nil, columnsOf(r.Sent)
-	}
+	stored.Format, stored.Sent, stored.Columns = format, nil, columnsOf(r.Sent)
 	buf := bytes.NewBuffer(r.encoded[:0])
 	if err := gob.NewEncoder(buf).Encode(stored); err != nil {
 		return err
