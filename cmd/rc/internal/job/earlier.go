@@ -155,6 +155,9 @@ func (r *Tracker) cachedJob(id mirror.Job, kind cacheKind) *earlierJob {
 
 // cacheJob stores a finished job. After an error or a partial write, the next submission asks again.
 func (r *Tracker) cacheJob(j *earlierJob, kind cacheKind) {
+	if j.state != nil && j.state.Work != nil && model.ParseUnsaved(j.state.Work.Unsaved) == model.UnsavedHostLost {
+		return // the host may return with the job's results
+	}
 	var data bytes.Buffer
 	path := r.jobCachePath(j.Job, kind)
 	if path != "" && gob.NewEncoder(&data).Encode(j) == nil && os.MkdirAll(filepath.Dir(path), 0o700) == nil {

@@ -91,3 +91,22 @@ func TestASubmissionNeedsFewRequestsHoweverManyJobsPrecedeIt(t *testing.T) {
 		check("again in the new loop", 2)
 	})
 }
+
+func TestAJobOnALostHostIsCheckedAgainLater(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv("HOME", t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		var s sweepServer
+		id := s.submit()
+		s.finish(1)
+		s.jobs[0].Work = &wire.Work{Unsaved: model.UnsavedHostLost.String()}
+		u := &upload{generated: map[string]mirror.Generated{"base.pt": {}}, sentTo: func(*earlierJob, string) bool { return true }}
+		r := trackerOf(t, false, s.serve)
+		if err := r.checkEarlier(t.Context(), client.SubmitOptions{}, u, nil, []mirror.Job{id}, nil); err != nil {
+			t.Fatal(err)
+		}
+		if r.isKnownHarmless(u, u.inputs(), id, submitLoop{}) {
+			t.Error("the job counts as harmless, although its host may return with a newer model")
+		}
+	})
+}
