@@ -47,8 +47,14 @@ func (j *job) build(dir string, base *built) (*built, error) {
 	if m, ok := errors.AsType[*torchMismatch](err); ok && m.replaceable {
 		j.say("the default PyTorch needs CUDA %d; building again with the same version for this host's CUDA %s", m.cuda, j.CUDA)
 		w.replaced = m
-		if b, err = w.attemptFromEmpty(); err != nil && m.optional && !isSignal(err) {
-			j.say("keeping the default PyTorch, which cannot use the GPU; the environment has another GPU framework")
+		b, err = w.attemptFromEmpty()
+		f, isFailure := errors.AsType[*failure](err)
+		switch {
+		case m.setupErr != nil && isFailure && f.Code == exitWrongPackage:
+			j.say("%s", f.Text)
+			err = m.setupErr // it may have another cause
+		case err != nil && m.optional && !isSignal(err):
+			j.say("keeping the default PyTorch, which cannot use the GPU, because the environment has another GPU framework; to try again, add --rebuild")
 			w.replaced, w.keepsTorch = nil, true
 			b, err = w.attemptFromEmpty()
 		}
@@ -108,6 +114,7 @@ func (w *builder) attempt() (*built, error) {
 	defer func() { _ = p.root.Close() }()
 	b := &built{recipe: w.want, Submit: submitID(), name: filepath.Base(dir), Version: wantedVersion(filepath.Join(w.Files, w.startDir()))}
 	w.record, w.cache = b, w.openCache(w.Rebuild || w.replaced != nil)
+	b.KeepsTorch = w.keepsTorch
 	w.store.touch(cacheDir)
 	defer w.cache.share()
 	env := filepath.Join(dir, envDir)
@@ -121,6 +128,7 @@ func (w *builder) attempt() (*built, error) {
 		// A setup may fail because of its PyTorch, for example if it checks for a GPU.
 		if !isSignal(err) && w.base == nil && w.replaced == nil && p.finish(opened, b) == nil {
 			if m, ok := errors.AsType[*torchMismatch](w.checkTorch(env, b.Inputs)); ok && m.replaceable {
+				m.setupErr = err
 				return nil, m
 			}
 		}
@@ -161,7 +169,7 @@ func (w *builder) begin(env, project string) error {
 	if w.base == nil {
 		return w.beginEmpty(env, project)
 	}
-	w.record.Fallback, w.record.Replaced = w.base.Fallback, w.base.Replaced
+	w.record.Fallback, w.record.Replaced, w.record.KeepsTorch = w.base.Fallback, w.base.Replaced, w.base.KeepsTorch
 	w.say("starting from a clone of the last environment; removed dependencies stay installed until --rebuild, unless your tool syncs to a lockfile")
 	if err := w.base.clone(w.Store, env, env, project); err != nil {
 		return err

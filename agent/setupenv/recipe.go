@@ -116,8 +116,10 @@ type built struct {
 	UV       bool      `json:"uv,omitempty"`       // the host provides uv
 	Fallback bool      `json:"fallback,omitempty"` // it lacks the preferredVersion
 	Replaced bool      `json:"replaced,omitempty"` // its PyTorch is from installTorch
-	Inputs   []input   `json:"inputs,omitempty"`
-	Products []product `json:"products,omitempty"`
+	// KeepsTorch is set if an optional replacement of PyTorch has failed. Incremental builds do not repeat it.
+	KeepsTorch bool      `json:"keeps_torch,omitempty"`
+	Inputs     []input   `json:"inputs,omitempty"`
+	Products   []product `json:"products,omitempty"`
 
 	Local localRecord `json:"local,omitzero"`
 

@@ -48,8 +48,9 @@ func (p Plan) hasCompat() bool {
 		libraries, _ := filepath.Glob(filepath.Join(dir, "libcuda.so.*"))
 		for _, library := range libraries {
 			isNewer := p.Driver != "" && majorOf(strings.TrimPrefix(filepath.Base(library), "libcuda.so.")) > majorOf(p.Driver)
-			// A library with a version must be newer than the driver. Otherwise it belongs to an older toolkit.
-			if isNewer || (strings.Contains(dir, "compat") && (len(libraries) == 1 || p.Driver == "")) {
+			// The package has the link libcuda.so.1, and a file whose name ends with its version.
+			cannotCompare := len(libraries) == 1 || p.Driver == ""
+			if isNewer || (cannotCompare && strings.Contains(dir, "compat")) {
 				return true
 			}
 		}
@@ -72,9 +73,10 @@ func torchCUDA(env string) (major int) {
 type torchMismatch struct {
 	*failure
 	installed   map[string]distribution
-	cuda        int  // see torchCUDA
-	replaceable bool // nobody has chosen this build, or where it comes from
-	optional    bool // the job may use its GPU through another framework, so it must not fail
+	cuda        int   // see torchCUDA
+	replaceable bool  // nobody has chosen this build, or where it comes from
+	optional    bool  // the job may use its GPU through another framework, so it must not fail
+	setupErr    error // nil if the setup succeeded
 }
 
 func (m *torchMismatch) Unwrap() error { return m.failure }
@@ -100,7 +102,7 @@ func (w *builder) checkTorch(env string, inputs []input) error {
 	m := &torchMismatch{installed: installed, cuda: cuda}
 	m.replaceable = installed["torch"].version != "" && !slices.ContainsFunc(torchPackages, isChosen) && !w.choosesSource(inputs)
 	m.optional = slices.ContainsFunc(slices.Collect(maps.Keys(installed)), regexp.MustCompile(otherFrameworks).MatchString)
-	if m.optional && (!m.replaceable || w.keepsTorch) {
+	if m.optional && (!m.replaceable || w.record.KeepsTorch) {
 		return nil
 	}
 	m.failure = w.driverFailure(m, w.torchAdvice(installed, false))

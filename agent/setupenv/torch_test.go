@@ -80,6 +80,21 @@ func TestTheDefaultPyTorchStaysUnlessItKeepsTheJobFromItsGPU(t *testing.T) {
 	}
 }
 
+func TestAFailedSetupKeepsItsExitCodeIfPyTorchCannotBeReplaced(t *testing.T) {
+	cmd := newPythonHost(t).command(onCUDA12("pip install torch; exit 7"), nil, "echo started", "FAKE_TORCH=offline")
+	if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 7 || !strings.Contains(string(out), "could not download") {
+		t.Errorf("exit code %d, want 7 and both errors:\n%s", cmd.ProcessState.ExitCode(), out)
+	}
+}
+
+func TestACloneDoesNotRepeatAFailedOptionalReplacement(t *testing.T) {
+	h := newPythonHost(t)
+	p := onCUDA12("pip install $(cat list)")
+	p.Project = "p"
+	h.want(h.command(p, submitted{"list": "torch cupy"}, showPackages, "FAKE_TORCH=offline"), "cupy=1 torch=2 ", "--rebuild")
+	h.want(h.command(p, submitted{"list": "torch cupy six"}, showPackages), "cupy=1 six=2 torch=2 ", "clone")
+}
+
 func TestACloneDoesNotMixBuildsOfPyTorch(t *testing.T) {
 	h := newPythonHost(t)
 	p := onCUDA12("pip install $(cat list)")
