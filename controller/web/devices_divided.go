@@ -76,7 +76,7 @@ func rowOfParts(parts []*wire.DeviceView) deviceGroup {
 	return row
 }
 
-// showWith is show for a host whose divided GPUs have these rows.
+// showWith calls show, then adds the rows of divided GPUs.
 func (h *hostGroup) showWith(divided []deviceGroup, a activity, now time.Time) {
 	h.show(a, now)
 	h.Groups = append(h.Groups, divided...)

@@ -10,15 +10,15 @@ import (
 )
 
 // maxWalked limits the paths that Walk tries. Most are guesses, such as the modules that a script imports.
-const maxWalked = 400
+const maxWalked = 2000
 
 var (
 	scriptName = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`[\w./-]*\.(?:sh|bash|sbatch|slurm|py|env)\b`)
 	})
-	// moduleName matches a Python module in an import statement, or after -m.
-	moduleName = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?m)(?:^\s*(?:from|import)| -m) +\.*(\w[\w.]*)`)
+	// imports matches an import statement, or the option -m. Its groups are the package and the list of names.
+	imports = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?m)(?:^\s*(?:from +([\w.]+) +)?import| -m) +([\w.*]+(?:(?: as \w+)?, *[\w.]+)*|\()`)
 	})
 )
 
@@ -90,14 +90,26 @@ func (w *walk) addNamed(code, dir string) {
 		w.add(Call{File: name}.Path(w.cwd))
 		w.add(filepath.Join(dir, path.Base(name)))
 	}
-	for _, m := range moduleName().FindAllStringSubmatch(code, -1) {
-		module := strings.ReplaceAll(m[1], ".", "/")
-		for _, top := range []string{dir, w.cwd} {
-			w.add(filepath.Join(top, module+".py"))
-			w.add(filepath.Join(top, module, "__init__.py"))
+	for _, m := range imports().FindAllStringSubmatch(code, -1) {
+		w.addModule(m[1], dir)
+		for item := range strings.SplitSeq(m[2], ",") {
+			name := strings.Fields(item)[0]
+			w.addModule(m[1]+"."+name, dir)
+			if strings.HasPrefix(m[0], " -m") {
+				w.addModule(name+".__main__", w.cwd)
+			}
 		}
-		if strings.HasPrefix(m[0], " -m") {
-			w.add(filepath.Join(w.cwd, module, "__main__.py"))
-		}
+	}
+}
+
+// addModule adds the files that a Python module may be in, when code in dir imports it.
+func (w *walk) addModule(name, dir string) {
+	module := strings.ReplaceAll(strings.Trim(name, "."), ".", "/")
+	if module == "" {
+		return
+	}
+	for _, top := range []string{dir, w.cwd} {
+		w.add(filepath.Join(top, module+".py"))
+		w.add(filepath.Join(top, module, "__init__.py"))
 	}
 }
