@@ -145,7 +145,7 @@ func (w *builder) attempt() (*built, error) {
 	}
 	w.dependOnVersion(p)
 	b.Indexes = w.indexesIn(b.Inputs)
-	if err := redirectEditables(env, p.root.Name()); err != nil {
+	if err := cmp.Or(installHooks(env, p.root.Name()), w.createBytecodeDir()); err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(makeReadOnly(env, w.Project != ""), makeReadOnly(p.root.Name(), false), durable.SyncFileSystem(dir)); err != nil {
@@ -213,8 +213,7 @@ func (w *builder) run(program string, args ...string) error {
 func (w *builder) runCommand(cmd *exec.Cmd, env ...string) error {
 	cmd.Dir, cmd.WaitDelay = filepath.Join(w.dir, projectDir), backgroundWait
 	cmd.Stdout, cmd.Stderr = w.output, w.output
-	// Unlike pip, uv leaves that to the first import, which each job would repeat.
-	defaults := append(w.cache.variables(), "UV_COMPILE_BYTECODE=1")
+	defaults := append(w.cache.variables(), compileVariables()...)
 	// These would ask on the terminal of an interactive job, while other jobs wait for the build.
 	defaults = append(defaults, "GIT_TERMINAL_PROMPT=0", "SSH_ASKPASS_REQUIRE=force")
 	if w.record.UV || w.Project != "" {

@@ -210,11 +210,12 @@ def redirect_all(): # site can read a .pth file twice
         redirect(%s, os.environ["RC_FILES"])
 `
 
-// redirectEditables makes the Python of an environment import the modules of the project from the
-// directory of each job.
-func redirectEditables(env, project string) error {
+// installHooks makes the Python of an environment import the modules of the project from the
+// directory of each job, and cache the bytecode of the other modules.
+func installHooks(env, project string) error {
 	for _, dir := range sitePackages(env) {
-		if err := os.WriteFile(filepath.Join(dir, hookFile), fmt.Appendf(nil, redirectHook, strconv.QuoteToASCII(project)), 0o644); err != nil {
+		hooks := fmt.Sprintf(redirectHook, strconv.QuoteToASCII(project)) + bytecodeHookFor(filepath.Dir(env), dir)
+		if err := os.WriteFile(filepath.Join(dir, hookFile), []byte(hooks), 0o644); err != nil {
 			return err
 		}
 		if err := os.WriteFile(filepath.Join(dir, "zzz_rc_files.pth"), []byte("import _rc_files; _rc_files.redirect_all()\n"), 0o644); err != nil {

@@ -23,10 +23,12 @@ import (
 //	KEY-RANDOM/env        $RC_ENV
 //	KEY-RANDOM/project    where the build has run; it keeps only what that has written
 //	KEY-RANDOM/tools      uv, if the host has none
+//	KEY-RANDOM/bytecode   what jobs have compiled; see bytecode.go
 //	KEY-RANDOM/built      the record of the build, which is written last
 //	j-12-RANDOM           the clone of a job, which counts as a stopped build when that has ended
 //	spare-KEY-RANDOM      see recycle.go; it counts as a cache while its environment exists
 //	cache                 see cache.go; it counts as an environment that each build uses
+//	cache/uv-HASH         the uv that builds link into their tools
 //	jobs/j-12             the Use of the job with this directory
 //	jobs/j-12.submitted   the paths of its submit, if the directory has other files too
 const (
@@ -36,6 +38,7 @@ const (
 	projectDir      = "project"
 	builtFile       = "built"
 	toolsDir        = "tools"
+	bytecodeDir     = "bytecode"
 	cacheDir        = "cache"
 	idleClonePrefix = "spare-"
 	jobsDir         = "jobs"
@@ -216,7 +219,8 @@ func (s *Store) lock(how int) (unlock func(), err error) {
 }
 
 // Unused returns the environments that no job has, and marks the others as used now. runs reports
-// whether a job or a hold has the directory with a name.
+// whether a job or a hold has the directory with a name. Unless a build is running, the result includes
+// the cache, which ages like the most recently used environment.
 func (s *Store) Unused(runs func(job string) bool) []Environment {
 	used := map[string]bool{}
 	for _, e := range s.list(jobsDir) {
@@ -228,12 +232,27 @@ func (s *Store) Unused(runs func(job string) bool) []Environment {
 			}
 		}
 	}
-	return slices.DeleteFunc(s.environments(), func(e Environment) bool {
+	var unused []Environment
+	var lastUse time.Time
+	for _, e := range s.environments() {
 		if used[e.Name] {
 			s.touch(e.Name)
+			e.Used = time.Now()
+		} else {
+			unused = append(unused, e)
 		}
-		return used[e.Name]
-	})
+		if e.Built && !e.IsCache() && e.Used.After(lastUse) {
+			lastUse = e.Used
+		}
+	}
+	// The agent measures the cache again whenever its time changes, so that happens once an hour.
+	lastUse = lastUse.Truncate(time.Hour)
+	for i, e := range unused {
+		if e.Name == cacheDir && e.Used.Before(lastUse) {
+			unused[i].Used = lastUse
+		}
+	}
+	return unused
 }
 
 func (s *Store) touch(name string) { _ = s.root.Chtimes(name, time.Time{}, time.Now()) } // at worst, it is deleted sooner

@@ -3,13 +3,16 @@ package setupenv
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
+	"rcd/internal/disk/durable"
 	"rcd/internal/jobenv/pipformat"
 )
 
@@ -34,17 +37,17 @@ func (w *builder) provideUV() error {
 	if _, err := exec.LookPath("uv"); err == nil || exists(tools+"/uv") {
 		return nil
 	}
-	if err := os.MkdirAll(tools, 0o755); err != nil {
-		return err
+	if w.base != nil && linkUV(filepath.Join(w.Store, w.base.name, toolsDir), tools) == nil {
+		return nil
 	}
-	link := func(from string) error {
-		return cmp.Or(os.Link(from+"/uv", tools+"/uv"), os.Link(from+"/uvx", tools+"/uvx"))
+	cached := w.cachedUV()
+	info, err := os.Stat(cached)
+	isRecent := err == nil && time.Since(info.ModTime()) < uvLifetime
+	if isRecent && !w.Rebuild && linkUV(cached, tools) == nil {
+		return nil
 	}
 	installer := filepath.Join(w.dir, "installer")
 	defer func() { _ = os.RemoveAll(installer) }()
-	if w.base != nil && link(filepath.Join(w.Store, w.base.name, toolsDir)) == nil {
-		return nil
-	}
 	w.say("installing uv")
 	if virtual, err := w.makeEnvironment(installer, "/", w.Image != ""); err != nil {
 		return err
@@ -57,7 +60,31 @@ func (w *builder) provideUV() error {
 		w.indexLacksUV = indexLacksPackage(string(text))
 		return err
 	}
-	return link(installer + "/bin")
+	// Other builds must find a complete uv, even after a power cut. After a failure, they install their own.
+	if staged := installer + "/staged"; linkUV(installer+"/bin", staged) == nil && durable.SyncFileSystem(staged) == nil {
+		_ = os.RemoveAll(cached)
+		_ = os.Rename(staged, cached)
+	}
+	return linkUV(installer+"/bin", tools)
+}
+
+// uvLifetime is how long builds reuse an installed uv, before one installs the current release.
+const uvLifetime = 7 * 24 * time.Hour
+
+// cachedUV returns the directory for the uv that pip would install in this job. It does not depend on
+// the credentials in a URL, because tokens change.
+func (j *job) cachedUV() string {
+	settings := regexp.MustCompile(`://[^/@\s]*@`).ReplaceAllString(fmt.Sprint(pipSettings()), "://")
+	return filepath.Join(j.Store, cacheDir, "uv-"+sumOf([]byte(j.Image + settings))[:16])
+}
+
+// linkUV creates a directory with hard links to uv's programs. After a failure, it does not exist.
+func linkUV(from, to string) error {
+	err := cmp.Or(os.MkdirAll(to, 0o755), os.Link(from+"/uv", to+"/uv"), os.Link(from+"/uvx", to+"/uvx"))
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(to))
+	}
+	return nil
 }
 
 // indexLacksPackage reports whether pip's log shows that every index answered, and none had the

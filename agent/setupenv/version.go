@@ -67,6 +67,13 @@ func (w *builder) beginEmpty(env, project string) error {
 	return err
 }
 
+// seedWithUV installs the same wheels as ensurepip into the environment in $0, but takes milliseconds
+// instead of seconds.
+const seedWithUV = `"$0/bin/python" -I -c 'import ensurepip, os, sys
+wheels = getattr(ensurepip, "_WHEEL_PKG_DIR", None) or ensurepip.__path__[0] + "/_bundled"
+names = ["pip==" + ensurepip.version()] + ["setuptools"] * (sys.version_info < (3, 12))
+os.execvp("uv", ["uv", "pip", "install", "--no-config", "--no-index", "--find-links", str(wheels), "--python", sys.executable] + names)'`
+
 // createWithUV runs uv venv with shell variable assignments and flags. It adds pip without an index if
 // that Python can, and otherwise only for commands that do not use uv.
 func (w *builder) createWithUV(env, assignments string, flags ...string) error {
@@ -75,7 +82,7 @@ func (w *builder) createWithUV(env, assignments string, flags ...string) error {
 		otherwise = `uv pip install --quiet --python "$0" pip || :`
 	}
 	script := `cd "./$1" 2>&- || :; shift; ` + assignments + ` uv venv --quiet "$@" "$0"
-		"$0/bin/python" -I -m ensurepip --default-pip >/dev/null 2>&1 && echo "seed = true" >>"$0/pyvenv.cfg" || ` + otherwise
+		{ ` + seedWithUV + ` || "$0/bin/python" -I -m ensurepip --default-pip; } >/dev/null 2>&1 && echo "seed = true" >>"$0/pyvenv.cfg" || ` + otherwise
 	return w.run("/bin/sh", append([]string{"-ec", script, env, w.startDir()}, flags...)...)
 }
 
