@@ -60,10 +60,10 @@ func TestLaterJobsReuseBytecode(t *testing.T) {
 			t.Parallel()
 			h := newHost(t)
 			run := h.pythonJobs()
-			run(p, importModule, "optimized compiled", "PYTHONOPTIMIZE=1")
-			run(p, importModule, "plain compiled", "PYTHONDONTWRITEBYTECODE=1")
+			run(p, importModule, "plain compiled")
+			run(p, importModule, "optimized compiled", "PYTHONOPTIMIZE=1", "PYTHONDONTWRITEBYTECODE=1")
 			run(p, importModule, "plain cached")
-			run(p, importModule, "optimized cached", "PYTHONOPTIMIZE=1")
+			run(p, importModule, "optimized cached", "PYTHONOPTIMIZE=1", "PYTHONDONTWRITEBYTECODE=1")
 
 			entries, err := filepath.Glob(filepath.Join(h.store, "*", bytecodeDir, "*"))
 			must(t, err)
@@ -98,12 +98,20 @@ func TestNoJobRunsTheBytecodeOfAnotherJobsCode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			run, p := newHost(t).pythonJobs(), Plan{Project: c.project}
+			h := newHost(t)
+			run, p := h.pythonJobs(), Plan{Project: c.project}
 			changed := findModule + c.before + importModule + "\n" + c.after
 			run(p, changed, "other compiled")
 			run(p, importModule, "plain compiled")
-			if c.after == "" {
-				run(p, changed, "other compiled") // nor does the cache hide the job's own change
+			if c.after != "" { // the edited text was the environment's own for a while
+				return
+			}
+			run(p, changed, "other compiled") // nor does the cache hide the job's own change
+			entries, _ := filepath.Glob(filepath.Join(h.store, "*", bytecodeDir, "*")) // the pattern is valid
+			for _, entry := range entries {
+				if data, err := os.ReadFile(entry); err != nil || strings.Contains(string(data), "other") {
+					t.Errorf("%s: %v, want none of the job's own code in it", entry, err)
+				}
 			}
 		})
 	}

@@ -45,8 +45,9 @@ func TestTheGuidesTrainingSurvivesARequeueAndEightMinutesWithoutPower(t *testing
 		t.Fatal(err)
 	}
 
-	// pip finds the requirements among the pinned packages, so it needs no index.
+	// Unlike uv, pip finds the requirements among the pinned packages, so it needs no index.
 	args := []string{"run", "--sync", ".", "--requeue", "--max-runtime", "4h", "--grace-signal=USR1@5m",
+		"--setup", "pip install -r requirements.txt",
 		"--env", "PATH=" + filepath.Dir(python) + ":/usr/bin:/bin:" + filepath.Dir(c.bin.RC), "--env", "PIP_NO_INDEX=1",
 		"--env", "PYTHONPATH=" + site + ":" + frameworks.Packages(t)}
 	for _, variable := range os.Environ() {

@@ -72,8 +72,8 @@ func TestTheExampleContinuesExactlyAndItsJobReturnsAPlot(t *testing.T) {
 		t.Fatalf("got %q and %v, want it to continue at step %d", out, err, step)
 	}
 
-	// pip finds the requirements among the pinned packages, so it needs no index.
-	run := []string{"run", "-n", "--env", "PATH=" + filepath.Dir(python) + ":/usr/bin:/bin", "--env", "PIP_NO_INDEX=1",
+	// Unlike uv, pip finds the requirements among the pinned packages, so it needs no index.
+	run := []string{"run", "-n", "--setup", "pip install -r requirements.txt", "--env", "PATH=" + filepath.Dir(python) + ":/usr/bin:/bin", "--env", "PIP_NO_INDEX=1",
 		"--env", "PYTHONPATH=" + frameworks.Packages(t)}
 	for _, variable := range os.Environ() {
 		if strings.HasPrefix(variable, "OPENBLAS_") { // they choose the routines, which round differently
