@@ -107,11 +107,8 @@ func TestNoJobRunsTheBytecodeOfAnotherJobsCode(t *testing.T) {
 				return
 			}
 			run(p, changed, "other compiled") // nor does the cache hide the job's own change
-			entries, _ := filepath.Glob(filepath.Join(h.store, "*", bytecodeDir, "*")) // the pattern is valid
-			for _, entry := range entries {
-				if data, err := os.ReadFile(entry); err != nil || strings.Contains(string(data), "other") {
-					t.Errorf("%s: %v, want none of the job's own code in it", entry, err)
-				}
+			if entries, err := filepath.Glob(filepath.Join(h.store, "*", bytecodeDir, "*")); len(entries) != 1 {
+				t.Errorf("the cache contains %q (%v), want only the environment's own module", entries, err)
 			}
 		})
 	}
