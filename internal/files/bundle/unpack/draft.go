@@ -2,6 +2,8 @@ package unpack
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
 	"maps"
 	"slices"
 	"unique"
@@ -9,11 +11,11 @@ import (
 	"rcd/internal/files/bundle"
 )
 
-// maxDraftFile is the size of the largest file in a Draft. Larger files would take much disk space
-// and save little time.
+// maxDraftFile is the size of the largest file that NewDraft extracts. Larger files would take much
+// disk space and save little time.
 const maxDraftFile = 256 << 10
 
-// A Draft is a directory with the small files of one bundle, which Complete turns into another
+// A Draft is a directory with some of the files of one bundle, which Complete turns into another
 // bundle. If the two are similar, that is much faster than creating every file. Nothing else may
 // modify the directory in between.
 type Draft struct {
@@ -26,13 +28,13 @@ type Draft struct {
 }
 
 // fingerprint is equal for two entries only if extracting them gives the same result. Contents are
-// identified by their position in an object with a known checksum, never by modification time.
+// identified by their position in objects with known checksums, never by modification time.
 type fingerprint struct {
 	kind           bundle.Type
 	mode           uint32
 	size, modified int64
-	object         unique.Handle[bundle.Sum]
-	offset         int64 // within object
+	objects        unique.Handle[bundle.Sum] // see sumOfAll
+	offset         int64                     // within the first object
 }
 
 // fingerprinter computes the fingerprints of a bundle's entries, which it must receive in order.
@@ -46,7 +48,7 @@ func (f *fingerprinter) of(e Located) (fingerprint, bool) {
 	if e.Type == bundle.Dir {
 		return fingerprint{kind: bundle.Dir}, true // Complete sets its metadata
 	}
-	if e.Type != bundle.File || e.Size > maxDraftFile {
+	if e.Type != bundle.File {
 		return fingerprint{}, false
 	}
 	id := fingerprint{kind: bundle.File, mode: e.Mode, size: e.Size, modified: e.Modified}
@@ -57,12 +59,46 @@ func (f *fingerprinter) of(e Located) (fingerprint, bool) {
 		f.start += f.objects[0].Size
 		f.objects = f.objects[1:]
 	}
-	inOneObject := len(f.objects) > 0 && e.Offset+e.Size <= f.start+f.objects[0].Size
-	if !inOneObject {
-		return fingerprint{}, false
+	end := f.start
+	for i, object := range f.objects {
+		end += object.Size
+		if e.Offset+e.Size <= end {
+			id.objects, id.offset = unique.Make(sumOfAll(f.objects[:i+1])), e.Offset-f.start
+			return id, true
+		}
 	}
-	id.object, id.offset = unique.Make(f.objects[0].Sum), e.Offset-f.start
-	return id, true
+	return fingerprint{}, false
+}
+
+// sumOfAll returns a checksum that identifies a sequence of objects.
+func sumOfAll(objects []bundle.Ref) bundle.Sum {
+	if len(objects) == 1 {
+		return objects[0].Sum
+	}
+	var all []byte
+	for _, object := range objects {
+		all = binary.LittleEndian.AppendUint64(append(all, object.Sum[:]...), uint64(object.Size))
+	}
+	return bundle.SumOf(all)
+}
+
+// DraftOf returns the Draft for a directory that the caller has filled. It must contain exactly the
+// given paths, which are directories or regular files as Tree extracts them from the bundle.
+func DraftOf(ctx context.Context, from Part, dir string, paths map[string]bool) (*Draft, error) {
+	d := &Draft{dir: dir, entries: make(map[string]fingerprint, len(paths))}
+	fingerprints := fingerprinter{objects: from.Manifest.Data}
+	for e, err := range allEntries(ctx, from) {
+		if err != nil {
+			return nil, err
+		}
+		if id, ok := fingerprints.of(e); ok && paths[string(e.Path)] {
+			d.entries[string(e.Path)] = id
+		}
+	}
+	if len(d.entries) != len(paths) {
+		return nil, errors.New("the directory has entries that the bundle lacks")
+	}
+	return d, nil
 }
 
 // NewDraft extracts a bundle's directories and small files into the empty directory dir. It calls
@@ -82,7 +118,7 @@ func NewDraft(ctx context.Context, from Part, dir string, owner *Owner, more fun
 			return nil, err
 		}
 		id, ok := fingerprints.of(e)
-		if !ok {
+		if !ok || e.Size > maxDraftFile {
 			continue
 		}
 		if !more(e.Entry) {
