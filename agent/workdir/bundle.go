@@ -128,6 +128,7 @@ func (d *Dirs) install(ctx context.Context, p *plan, dir string, o origin) error
 	if err := cmp.Or(os.Rename(baseline, originFile(dir)+baselineSuffix), writeOrigin(dir, o, p.served)); err != nil {
 		return err
 	}
+	p.noteRecyclable(dir)
 	defer d.unsynced.Store(true)
 	if err := os.Rename(temp, dir); err != nil || !p.served {
 		return err
@@ -191,6 +192,9 @@ func (d *Dirs) discard(dir string, may func() bool) {
 	defer release()
 	d.names.Lock()
 	renamed := may() && os.Rename(dir, temp) == nil
+	if renamed {
+		d.forgetRecyclable(dir)
+	}
 	d.names.Unlock()
 	if renamed {
 		_ = removeAll(temp) // Sweep retries after a failure

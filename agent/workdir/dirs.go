@@ -86,7 +86,8 @@ type Dirs struct {
 	listings sync.Map // cache for listingFor
 	caching  sync.Map // the directory numbers passed to KeepForCaching
 
-	minDraftFiles int64 // lower in tests
+	minDraftFiles int64                 // lower in tests
+	tracksChanges func(dir string) bool // replaced in tests
 
 	watches  map[uint64]watch // by device; accessed only by Relieve
 	released atomic.Int64     // when a directory may last have become evictable, in Unix nanoseconds
@@ -97,15 +98,16 @@ type Dirs struct {
 	names   sync.Mutex // held while a directory or its origin is checked and then changed
 	marking sync.Mutex // held by MarkFetched, so that a page of receipts lists one directory at a time
 
-	mu        sync.Mutex                  // guards the fields below
-	promised  map[uint64]room.Space       // space reserved but not yet written, by device
-	awaited   map[string]room.Space       // by root; see AwaitsRoom
-	refusedAt map[string]time.Time        // by submitter; see JustPaused
-	busy      map[string]bool             // the temporary files that are in use
-	fetching  map[store.Key]chan struct{} // closed when the fetch has ended
-	measured  map[string]usage            // by directory
-	unused    map[string]unusedSize       // by environment store
-	drafts    []*draft                    // oldest first
+	mu         sync.Mutex                  // guards the fields below
+	promised   map[uint64]room.Space       // space reserved but not yet written, by device
+	awaited    map[string]room.Space       // by root; see AwaitsRoom
+	refusedAt  map[string]time.Time        // by submitter; see JustPaused
+	busy       map[string]bool             // the temporary files that are in use
+	fetching   map[store.Key]chan struct{} // closed when the fetch has ended
+	measured   map[string]usage            // by directory
+	unused     map[string]unusedSize       // by environment store
+	drafts     []*draft                    // oldest first
+	recyclable map[string]draftKey         // by directory; see noteRecyclable
 }
 
 // Open loads the bundle cache and the state left by the previous agent. It creates no files.
@@ -130,6 +132,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	}
 	d := &Dirs{
 		Config: config, removing: make(chan struct{}, 1), unused: map[string]unusedSize{}, minDraftFiles: minDraftFiles,
+		tracksChanges: tracksChanges, recyclable: map[string]draftKey{},
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
 		awaited: map[string]room.Space{}, refusedAt: map[string]time.Time{},
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
@@ -358,6 +361,7 @@ func (d *Dirs) setAside(dir string) error {
 		_ = os.Rename(originFile(dir)+baselineSuffix, originFile(old)+baselineSuffix)
 		_ = os.Rename(originFile(dir)+pushedSuffix, originFile(old)+pushedSuffix)
 		removeRecords(dir)
+		d.forgetRecyclable(dir)
 		d.Log.Warn("renamed a directory that a job cannot use, because it is of another job or may be damaged", "dir", dir, "to", old)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err

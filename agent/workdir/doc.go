@@ -11,7 +11,7 @@
 //	.j-N                    a directory's origin: metadata about its job
 //	old-j-N-RANDOM          a directory that a later job with that number could not use
 //	room-j-N                a copy job's requests for disk space; see package room
-//	tmp-RANDOM              a directory that is being made or removed, or a draft (draft.go)
+//	tmp-RANDOM              a directory that is being made or removed, or a draft (draft.go, recycle.go)
 //
 // Incoming files must never use the disk reserve defined by package room. Under disk pressure, only
 // replaceable data is evicted (pressure.go). The package must never delete unfetched results

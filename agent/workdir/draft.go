@@ -1,6 +1,7 @@
 package workdir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -18,8 +19,8 @@ import (
 
 // Creating files dominates the start of a job in a large repository. So after starting a --mirror
 // job, the host extracts its bundle a second time, into a draft. The project's next job takes the
-// draft and writes only what differs. No job has run in a draft, so each still gets a fresh
-// directory.
+// draft and writes only what differs. A draft can also consist of a finished job's untouched
+// inputs (recycle.go). No job has run in a draft, so each still gets a fresh directory.
 
 const (
 	// DraftDelay is how long to wait between Prepare and PrepareDraft, so that the draft slows down
@@ -27,10 +28,11 @@ const (
 	DraftDelay = time.Second
 	// minDraftFiles is the project size below which a draft saves too little time.
 	minDraftFiles = 3000
-	// maxDraftFiles and maxDraftBytes limit the memory and the disk space of one draft.
+	// maxDraftFiles and maxDraftBytes limit the memory and the disk space of one draft. Recycled
+	// files already use their space, so maxDraftBytes does not apply to them.
 	maxDraftFiles = 100_000
 	maxDraftBytes = 1 << 30
-	maxDrafts     = 4
+	maxDrafts     = 4 // extracted ones, and as many recycled ones
 	draftLifetime = time.Hour
 )
 
@@ -55,15 +57,16 @@ func (d *Dirs) draftKeyOf(b Bundle) (draftKey, bool) {
 
 // draft is a temporary directory, so Sweep removes it after release or an agent restart.
 type draft struct {
-	key     draftKey
-	path    string
-	release func()
-	created time.Time
+	key      draftKey
+	path     string
+	release  func()
+	created  time.Time
+	recycled bool // it consists of a finished job's inputs
 
 	stopping atomic.Bool
 	done     chan struct{} // closed when the fields below are final
 	files    *unpack.Draft // nil if the extraction failed
-	sealed   int64         // a later ctime means that a file was written after the extraction
+	stamps   pathSet       // the stampKey of each file
 }
 
 // stop ends the extraction early, and waits for it.
@@ -126,24 +129,40 @@ func (s *draft) extract(ctx context.Context, submit unpack.Part, user *unpack.Ow
 	if err != nil {
 		return err
 	}
-	if s.sealed, err = seal(s.path); err != nil {
+	if err := cmp.Or(walk(ctx, s.path, stampCollector{&s.stamps}), seal(s.path)); err != nil {
 		return err
 	}
 	s.files = files
 	return nil
 }
 
-// seal returns the current time on the file system of dir, once that time has passed.
-func seal(dir string) (int64, error) {
+// stampKey identifies one version of the file at a path.
+func stampKey(path string, stat *unix.Stat_t) []byte { return stampOf(stat).appendTo([]byte(path)) }
+
+// stampCollector is a visitor that adds the stampKey of each file to a set.
+type stampCollector struct{ stamps *pathSet }
+
+func (c stampCollector) enter(n *node) (bool, error) {
+	if !n.isDir() {
+		c.stamps.add(stampKey(n.path, &n.stat))
+	}
+	return n.isDir(), nil
+}
+
+func (stampCollector) leave(*node) error { return nil }
+
+// seal waits for the clock of dir's file system to advance, so that any later change to a file
+// produces a different stamp.
+func seal(dir string) error {
 	f, err := os.CreateTemp(dir, "")
 	if err != nil {
-		return 0, err
+		return err
 	}
 	var stat unix.Stat_t
 	if err = unix.Fstat(int(f.Fd()), &stat); err == nil {
 		err = awaitTick(f, stat.Ctim.Nano())
 	}
-	return stat.Ctim.Nano(), errors.Join(err, f.Close(), os.Remove(f.Name()))
+	return errors.Join(err, f.Close(), os.Remove(f.Name()))
 }
 
 // hasDraft reports whether a project has a draft. The caller holds d.mu.
@@ -151,17 +170,19 @@ func (d *Dirs) hasDraft(key draftKey) bool {
 	return slices.ContainsFunc(d.drafts, func(s *draft) bool { return s.key == key })
 }
 
-// addDraft registers a draft unless its project has one. It drops the oldest if there are too many.
+// addDraft registers a draft if it is recycled, or its project has none. It drops the oldest of
+// the same kind if there are too many.
 func (d *Dirs) addDraft(s *draft) (added bool) {
 	var oldest *draft
 	d.mu.Lock()
-	added = !d.hasDraft(s.key)
+	added = s.recycled || !d.hasDraft(s.key)
 	if added {
 		d.drafts = append(d.drafts, s)
 	}
-	if len(d.drafts) > maxDrafts {
-		oldest = d.drafts[0]
-		d.drafts = slices.Delete(d.drafts, 0, 1)
+	sameKind := slices.DeleteFunc(slices.Clone(d.drafts), func(other *draft) bool { return other.recycled != s.recycled })
+	if len(sameKind) > maxDrafts {
+		oldest = sameKind[0]
+		d.drafts = slices.DeleteFunc(d.drafts, func(other *draft) bool { return other == oldest })
 	}
 	d.mu.Unlock()
 	if oldest != nil {
@@ -171,13 +192,16 @@ func (d *Dirs) addDraft(s *draft) (added bool) {
 	return added
 }
 
-// detachDraft unregisters and stops the oldest matching draft, or returns nil. The caller must
+// detachDraft unregisters and stops the newest matching draft, or returns nil. The caller must
 // release it.
 func (d *Dirs) detachDraft(matches func(*draft) bool) (s *draft) {
 	d.mu.Lock()
-	if i := slices.IndexFunc(d.drafts, matches); i >= 0 {
-		s = d.drafts[i]
-		d.drafts = slices.Delete(d.drafts, i, i+1)
+	for i, each := range slices.Backward(d.drafts) {
+		if matches(each) {
+			s = each
+			d.drafts = slices.Delete(d.drafts, i, i+1)
+			break
+		}
 	}
 	d.mu.Unlock()
 	if s != nil {
@@ -198,11 +222,16 @@ func (r *relief) freeDrafts() {
 	r.removeDrafts(func(s *draft) bool { return slices.Contains(r.roots, s.key.root) })
 }
 
-// takeDraft returns the draft for a job, or nil. The caller must release it.
-func (d *Dirs) takeDraft(b Bundle) *draft {
+// takeDraft returns the draft for a job whose files have the given size, or nil. It prefers recycled
+// inputs, which include large files. An extracted draft then remains for a concurrent job, and need
+// not be extracted again. The caller must release the draft.
+func (d *Dirs) takeDraft(ctx context.Context, b Bundle, size room.Space) *draft {
 	key, ok := d.draftKeyOf(b)
 	if !ok {
 		return nil
+	}
+	if s := d.takeRecycled(ctx, key, size); s != nil {
+		return s
 	}
 	s := d.detachDraft(func(s *draft) bool { return s.key == key })
 	if s != nil && s.files == nil {
@@ -221,7 +250,7 @@ func (s *draft) complete(ctx context.Context, submit unpack.Part, options unpack
 	entries, untouched := 0, 0
 	err := writeBaseline(ctx, s.path, baseline, pathSet{}, func(n *node) {
 		entries++
-		if !n.isDir() && n.stat.Ctim.Nano() <= s.sealed {
+		if s.stamps.has(string(stampKey(n.path, &n.stat))) {
 			untouched++
 		}
 	})

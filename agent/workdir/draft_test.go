@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/disk/room"
 	"rcd/internal/files/bundle/unpack"
 	"rcd/model"
 	"rcd/wire"
@@ -71,7 +72,7 @@ func TestOtherJobsCannotTakeADraft(t *testing.T) {
 		h, _ := newHostWithDraft(t)
 		b := h.mirrored(2, "a")
 		change(&b)
-		if h.takeDraft(b) != nil {
+		if h.takeDraft(t.Context(), b, room.Space{}) != nil {
 			t.Errorf("a job with another %s took the draft", name)
 		}
 	}

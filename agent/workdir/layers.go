@@ -39,6 +39,7 @@ type plan struct {
 	layers  []unpack.Layer             // starts with the submitted files, even if there are none
 	sources map[*unpack.Part]*source   // for parts that are stored as bundles
 	from    map[string][][]unpack.Part // the parts of each layer, by model.Layer.From
+	size    room.Space                 // the space that the directory needs
 	room    *promise
 
 	served   bool                     // some part is served by a host instead of the controllers
@@ -220,6 +221,7 @@ func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
 	if err != nil {
 		return err
 	}
+	p.size = need
 	// If space allows, retain the outdated directory in case the source host is lost during the
 	// fetch.
 	if disk, err := p.dirs.disk(root); err != nil || !p.served || !disk.Free.Covers(need.Plus(disk.HostReserve())) {
@@ -268,7 +270,7 @@ const writers = 8
 func (p *plan) writeBeside(ctx context.Context, dir, baseline string) (temp string, release func(), _ error) {
 	options := unpack.Options{Owner: p.job.User, Progress: p.room.use, Writers: min(runtime.GOMAXPROCS(0), writers)}
 	if submit, ok := p.onlySubmit(); ok {
-		if s := p.dirs.takeDraft(p.job); s != nil {
+		if s := p.dirs.takeDraft(ctx, p.job, p.size); s != nil {
 			err := s.complete(ctx, submit, options, baseline)
 			if err == nil || ctx.Err() != nil {
 				return s.path, s.release, err

@@ -140,6 +140,7 @@ func (d *Dirs) remove(e entry, why cause) bool {
 		}
 		_ = os.Remove(originFile(e.path)) // the origin file may not exist
 		removeRecords(e.path)
+		d.forgetRecyclable(e.path)
 	}
 	d.names.Unlock()
 	if !idle {

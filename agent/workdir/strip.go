@@ -183,12 +183,16 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause, keep model.Part) {
 	o, root, err := d.beginStrip(e, why, keep)
 	interrupted := false
 	if root != nil {
+		if why != causeFull {
+			if s := d.recycle(ctx, e); s != nil {
+				d.addDraft(s)
+			}
+		}
+		d.forgetRecyclable(e.path) // not earlier, so that a starting job waits for the draft
 		err = d.removeInputs(ctx, e, root, Selection{Paths: o.resultPaths(), Part: keep}, o.Cwd)
 		interrupted = d.InUse(e.job)
 		_ = root.Close() // nothing was written through it
-		if !d.InUse(e.job) {
-			_ = os.Chtimes(e.path, time.Time{}, e.modified) // restore the job's end time, or expiry would be delayed
-		}
+		d.restoreEnd(e)
 		d.Log.Info("removed all but the results of a finished job to free space", "dir", e.path)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -201,6 +205,13 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause, keep model.Part) {
 	if (root != nil || err != nil) && ctx.Err() == nil && !interrupted {
 		left.inputs = false
 		d.remember(e.path, left)
+	}
+}
+
+// restoreEnd resets a directory's mtime to the end of its job, so that stripping does not delay expiry.
+func (d *Dirs) restoreEnd(e entry) {
+	if !d.InUse(e.job) {
+		_ = os.Chtimes(e.path, time.Time{}, e.modified)
 	}
 }
 

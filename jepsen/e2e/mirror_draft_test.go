@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -25,4 +27,26 @@ func TestALargeProjectsNextJobStartsFromADraft(t *testing.T) {
 
 	u.must("echo x >src/0000; rm src/0001")
 	u.wants("rc run sh -c 'cat src/000[0-2]; find src ! -user rc-ann'", "x\n3")
+}
+
+func TestTheNextJobOfAPrivateAccountInheritsAnUntouchedCheckpoint(t *testing.T) {
+	t.Parallel()
+	c := startPerUserWith(t, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"box": 400}}, "true")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.must("rc run sh -c 'mkdir out; yes | head -c 64M >out/model; echo 1 >out/step'")
+	// Each job prints its inputs, and then changes one. On a busy host, a job may get a copy instead.
+	const job = `rc run sh -c 'stat -c "%i %w" out/model; cat out/step; find out ! -user rc-ann; echo 2 >out/step'; echo 1 >out/step`
+	var last string
+	c.Eventually("two jobs with the same file", func() error {
+		before := last
+		last = u.must(job)
+		if !strings.HasSuffix(last, "\n1") {
+			t.Fatalf("the job printed %q, want the uploaded step and no file of another user", last)
+		}
+		if last != before {
+			return fmt.Errorf("the job printed %q after %q", last, before)
+		}
+		return nil
+	})
 }
