@@ -88,6 +88,7 @@ type Dirs struct {
 
 	minDraftFiles int64                 // lower in tests
 	tracksChanges func(dir string) bool // replaced in tests
+	transitWait   time.Duration         // longer in tests
 
 	watches  map[uint64]watch // by device; accessed only by Relieve
 	released atomic.Int64     // when a directory may last have become evictable, in Unix nanoseconds
@@ -132,7 +133,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	}
 	d := &Dirs{
 		Config: config, removing: make(chan struct{}, 1), unused: map[string]unusedSize{}, minDraftFiles: minDraftFiles,
-		tracksChanges: tracksChanges, recyclable: map[string]draftKey{},
+		tracksChanges: tracksChanges, transitWait: transitWait, recyclable: map[string]draftKey{},
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
 		awaited: map[string]room.Space{}, refusedAt: map[string]time.Time{},
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},

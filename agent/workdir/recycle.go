@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -103,7 +104,18 @@ func (d *Dirs) takeRecycled(ctx context.Context, key draftKey, size room.Space) 
 func (d *Dirs) recycleLatest(ctx context.Context, key draftKey) *draft {
 	waiting, cancel := context.WithTimeout(ctx, recycleWait)
 	defer cancel()
+	// Sweep keeps the lock after it has made a draft, so stop waiting as soon as there is one.
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for clock.Sleep(waiting, transitPause) == nil {
+			if d.hasRecycled(key) {
+				cancel()
+			}
+		}
+	})
 	unlock, err := d.lockRemoval(waiting)
+	cancel()
+	watcher.Wait()
 	if err != nil {
 		return nil
 	}
@@ -116,6 +128,12 @@ func (d *Dirs) recycleLatest(ctx context.Context, key draftKey) *draft {
 	return nil
 }
 
+func (d *Dirs) hasRecycled(key draftKey) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.ContainsFunc(d.drafts, func(s *draft) bool { return s.key == key && s.recycled })
+}
+
 // awaitRecyclable reports whether a project has a recyclable directory that is not needed. It waits
 // up to transitWait for one that is about to be released.
 func (d *Dirs) awaitRecyclable(ctx context.Context, key draftKey) bool {
@@ -125,7 +143,7 @@ func (d *Dirs) awaitRecyclable(ctx context.Context, key draftKey) bool {
 		if slices.ContainsFunc(dirs, func(e entry) bool { return !d.needed(e) }) {
 			return true
 		}
-		if !inTransit || time.Since(begun) > transitWait || clock.Sleep(ctx, transitPause) != nil {
+		if !inTransit || time.Since(begun) > d.transitWait || clock.Sleep(ctx, transitPause) != nil {
 			return false
 		}
 	}
@@ -188,8 +206,8 @@ func (d *Dirs) moveInputs(ctx context.Context, e entry, s *draft) error {
 	if err := m.moveAll(ctx, e.path, s.path); err != nil {
 		return err
 	}
-	if len(m.stamps.hashes) == 0 {
-		return errors.New("no input is untouched")
+	if !d.isWorthRecycling(m.size) { // an extracted draft would be faster
+		return errors.New("too few inputs are untouched")
 	}
 	if s.files, err = unpack.DraftOf(ctx, submit, s.path, m.paths); err != nil {
 		return err

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/disk/room"
 )
 
 // Nothing that a job changed may reach another job, so only regular files are moved. The draft gets
@@ -20,6 +23,7 @@ type mover struct {
 
 	paths  map[string]bool // everything in the draft
 	stamps pathSet         // the stampKey of each moved file
+	size   room.Space      // of the moved files
 
 	beforeRename func(*node) // set by tests
 }
@@ -54,6 +58,9 @@ func (m *mover) enter(n *node) (bool, error) {
 	parent := m.into[len(m.into)-1]
 	switch n.stat.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
+		if slices.Contains(cacheMarks[:], n.name) { // without it, what the job wrote beside it would be a result
+			return false, nil
+		}
 		return false, m.moveFile(n, parent)
 	case unix.S_IFDIR:
 		if err := unix.Mkdirat(parent, n.name, 0o700); err != nil {
@@ -100,8 +107,13 @@ func (m *mover) moveFile(n *node, into int) error {
 	}
 	// The rename has overwritten the ctime, so look for changes since the last check in other ways.
 	err = unix.Fstatat(into, n.name, &after, unix.AT_SYMLINK_NOFOLLOW)
-	if err == nil && equalExceptCtime(&before, &after) && attributeBytes(fd) == attributes && hasWriteLease(fd) {
+	if err == nil && equalExceptCtime(&before, &after) && attributeBytes(fd) == attributes {
+		if !hasWriteLease(fd) {
+			// Delete the input, as stripping would. Moving it back would change its ctime, and make it a result.
+			return unix.Unlinkat(into, n.name, 0)
+		}
 		m.paths[n.path] = true
+		m.size = m.size.Plus(room.Space{Bytes: after.Size, Files: 1})
 		m.stamps.add(stampKey(n.path, &after))
 		return nil
 	}

@@ -258,16 +258,19 @@ func (h *host) runTamperingJobs(random *rand.Rand, jobs uint64) (inherited int) 
 		h.must(os.RemoveAll(fresh))
 
 		story = nil
-		// The first job tries every way, so that each is covered with any seed.
+		// The first job tries every way on files, and the second on directories, so that each is covered with any seed.
 		count := 1 + random.IntN(12)
-		if number == 0 {
+		if number <= 1 {
 			count = len(ways)
 		}
 		for i := range count {
 			among := [][]string{names, names, names, dirs}[random.IntN(4)]
 			way, name, other := ways[random.IntN(len(ways))], among[random.IntN(len(among))], among[random.IntN(len(among))]
-			if number == 0 {
+			switch number {
+			case 0:
 				way, name, other = ways[i], names[i], names[len(ways)]
+			case 1:
+				way, name, other = ways[i], dirs[i%len(dirs)], dirs[(i+1)%len(dirs)]
 			}
 			story = append(story, fmt.Sprintf("%s: %s (%s)", way, name, other))
 			c.changes(filepath.Join(h.Path(b.Job), name), filepath.Join(h.Path(b.Job), other))[way]()

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -147,6 +148,7 @@ func TestTheNextJobInheritsUntouchedInputs(t *testing.T) {
 		"after a sweep": func(h *host) { h.Sweep(t.Context(), time.Time{}) },
 		"before the leader has confirmed the end": func(h *host) {
 			var checks atomic.Int64
+			h.transitWait = time.Hour
 			h.Unacked = func(uint64) bool { return checks.Add(1) <= 2 }
 		},
 	} {
@@ -249,6 +251,35 @@ func TestRecycledInputsGiveUpTheirSpace(t *testing.T) {
 	}
 }
 
+func TestRecyclingTurnsNoCacheIntoAResult(t *testing.T) {
+	h := newRecyclingHost(t, t.TempDir())
+	files := map[string]string{"model": "weights", "cache/CACHEDIR.TAG": "tag"}
+	first, _ := h.project(1, files)
+	h.inherits(first)
+	h.shell(first.Job, "echo 1 >cache/entry; echo 1 >result")
+	results := h.writtenFiles(first.Job)
+	h.end(first)
+	second, _ := h.project(2, files)
+	h.wantInherited(second, 1)
+	h.wantSame("the first job's results", h.writtenFiles(first.Job), results, nil)
+}
+
+func TestAJobDoesNotWaitForCleanupOnceItsDraftExists(t *testing.T) {
+	h := newHostAfterOneJob(t)
+	h.Sweep(t.Context(), time.Time{})
+	synctest.Test(t, func(t *testing.T) {
+		h.removing = make(chan struct{}, 1) // virtual time needs a channel of this bubble
+		unlock, err := h.lockRemoval(t.Context())
+		h.must(err)
+		defer unlock()
+		begun := time.Now()
+		h.recycleLatest(t.Context(), h.drafts[0].key)
+		if waited := time.Since(begun); waited > transitPause {
+			t.Errorf("waited %v, want at most %v", waited, transitPause)
+		}
+	})
+}
+
 func TestRecycledInputsThatChangeInTheDraftAreNotUsed(t *testing.T) {
 	h := newHostAfterOneJob(t)
 	h.Sweep(t.Context(), time.Time{})
@@ -319,7 +350,7 @@ func TestConcurrentJobsInheritSeparateFiles(t *testing.T) {
 }
 
 // The rename overwrites the ctime, which would hide these changes.
-func TestAFileThatChangesWhileItIsMovedStays(t *testing.T) {
+func TestAFileThatIsUsedWhileItIsMovedIsNotRecycled(t *testing.T) {
 	for name, change := range map[string]func(file string) error{
 		"mode":      func(file string) error { return os.Chmod(file, 0o600) },
 		"time":      func(file string) error { return os.Chtimes(file, time.Time{}, time.Unix(5, 0)) },
@@ -348,8 +379,9 @@ func TestAFileThatChangesWhileItIsMovedStays(t *testing.T) {
 			if moved := slices.Sorted(maps.Keys(describeTree(t, draft))); !slices.Equal(moved, []string{"out", "out/model", "src"}) {
 				t.Errorf("the draft has %q", moved)
 			}
-			_, err = os.Lstat(file)
-			h.must(err)
+			if _, err = os.Lstat(file); (err == nil) != (name != "open") {
+				t.Errorf("the file: %v; want it to stay only if it has changed", err)
+			}
 		})
 	}
 }
