@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"time"
 )
 
 // A program imports a small part of its environment, so a build compiles no bytecode. Instead, jobs
@@ -41,6 +42,9 @@ def cache_bytecode(built, cache):
         except OSError:
             return None
 
+    def is_usual(method):
+        return type(method) is type(read) and method.__globals__ is vars(external)
+
     def rewrites_code(self):
         overridden = type(self).source_to_code is not usual_to_code or "source_to_code" in vars(self)
         return overridden or type(compile) is not type(len)
@@ -52,7 +56,7 @@ def cache_bytecode(built, cache):
             return usual_get_code(self, fullname)
         source = self.get_data(path)
         entry = "%%s/%%s-%%d.%%s" %% (cache, source_hash(0, source).hex(), len(source), compiler)
-        data = memoryview(read(entry) or b"")
+        data = read(entry) or b""
         if data[:8] == source_hash(0, data[8:]):
             code = marshal.loads(data[8:])
             _imp._fix_co_filename(code, path)
@@ -73,7 +77,7 @@ def cache_bytecode(built, cache):
             usual_set_data(self, path, *args, **options)
 
     loader.set_data = set_data
-    if type(usual_to_code) is type(read) and usual_to_code.__globals__ is vars(external): # else a .pth file has replaced it
+    if is_usual(usual_to_code) and is_usual(usual_get_code): # else a .pth file has replaced one
         loader.get_code = get_code
 
 if sys.version_info >= (3, 7) and sys.implementation.cache_tag:
@@ -86,7 +90,11 @@ func bytecodeHookFor(dir, packages string) string {
 	return fmt.Sprintf(bytecodeHook, strconv.QuoteToASCII(prefix), strconv.QuoteToASCII(filepath.Join(dir, bytecodeDir)))
 }
 
-// createBytecodeDir creates the build's bytecodeDir, with the entries of its base.
+// inheritedAge limits the age of the bytecode that a build takes from its base. Otherwise the entries
+// of removed packages would accumulate.
+const inheritedAge = 30 * 24 * time.Hour
+
+// createBytecodeDir creates the build's bytecodeDir, with the recent entries of its base.
 func (w *builder) createBytecodeDir() error {
 	dir := filepath.Join(w.dir, bytecodeDir)
 	if err := os.Mkdir(dir, 0o700); err != nil || w.base == nil {
@@ -95,7 +103,9 @@ func (w *builder) createBytecodeDir() error {
 	from := filepath.Join(w.Store, w.base.name, bytecodeDir)
 	entries, _ := os.ReadDir(from) // what is missing is compiled again
 	for _, e := range entries {
-		_ = os.Link(filepath.Join(from, e.Name()), filepath.Join(dir, e.Name()))
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) < inheritedAge {
+			_ = os.Link(filepath.Join(from, e.Name()), filepath.Join(dir, e.Name()))
+		}
 	}
 	return nil
 }

@@ -245,7 +245,7 @@ func (s *Store) Unused(runs func(job string) bool) []Environment {
 			lastUse = e.Used
 		}
 	}
-	// The agent measures the cache again whenever its time changes, so that happens once an hour.
+	// Round to the hour, because the agent remeasures the cache whenever this time changes.
 	lastUse = lastUse.Truncate(time.Hour)
 	for i, e := range unused {
 		if e.Name == cacheDir && e.Used.Before(lastUse) {

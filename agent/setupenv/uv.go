@@ -60,8 +60,9 @@ func (w *builder) provideUV() error {
 		w.indexLacksUV = indexLacksPackage(string(text))
 		return err
 	}
-	// Other builds must find a complete uv, even after a power cut. After a failure, they install their own.
+	// Other builds must find a complete uv, even after a power cut. If caching fails, they install uv again.
 	if staged := installer + "/staged"; linkUV(installer+"/bin", staged) == nil && durable.SyncFileSystem(staged) == nil {
+		w.removeExpiredUVs()
 		_ = os.RemoveAll(cached)
 		_ = os.Rename(staged, cached)
 	}
@@ -76,6 +77,16 @@ const uvLifetime = 7 * 24 * time.Hour
 func (j *job) cachedUV() string {
 	settings := regexp.MustCompile(`://[^/@\s]*@`).ReplaceAllString(fmt.Sprint(pipSettings()), "://")
 	return filepath.Join(j.Store, cacheDir, "uv-"+sumOf([]byte(j.Image + settings))[:16])
+}
+
+// removeExpiredUVs deletes the copies of uv that no build may reuse, such as those for old images.
+func (j *job) removeExpiredUVs() {
+	entries, _ := os.ReadDir(filepath.Join(j.Store, cacheDir)) // at worst, they stay as long as the cache
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), "uv-") && time.Since(info.ModTime()) >= uvLifetime {
+			_ = os.RemoveAll(filepath.Join(j.Store, cacheDir, e.Name()))
+		}
+	}
 }
 
 // linkUV creates a directory with hard links to uv's programs. After a failure, it does not exist.
