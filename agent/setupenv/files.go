@@ -114,7 +114,8 @@ func contentsOf(root *os.Root, name string, copy io.Writer) (string, error) {
 	}
 	defer func() { _ = file.Close() }()
 	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(sum, copy), file); err != nil {
+	// The limit also keeps io.Copy from allocating a large buffer for a small file.
+	if _, err := io.Copy(io.MultiWriter(sum, copy), io.LimitReader(file, info.Size())); err != nil {
 		return "", err
 	}
 	return (info.Mode() & 0o100).String() + hex.EncodeToString(sum.Sum(nil)), nil

@@ -2,14 +2,19 @@ package setupenv
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
+
+	"golang.org/x/sync/errgroup"
 
 	"rcd/internal/jobenv/packagelist"
 )
@@ -76,6 +81,7 @@ func copyProject(from *files, dir string, wanted entryFilter) (*project, error) 
 		return nil, err
 	}
 	p := &project{root: root, dirs: map[string]bool{".": true}, copied: map[string]copied{}}
+	infos := map[string]fs.FileInfo{}
 	err = walk(from.root.Name(), func(name string, info fs.FileInfo) error {
 		switch selected := from.isSubmitted(name) && wanted(name, info); {
 		case !selected && info.IsDir():
@@ -88,8 +94,12 @@ func copyProject(from *files, dir string, wanted entryFilter) (*project, error) 
 			p.dirs[name] = true
 			return root.Mkdir(name, info.Mode().Perm()|0o700)
 		}
-		return p.copyEntry(from.root, name, info)
+		infos[name] = info
+		return nil
 	})
+	if err == nil {
+		err = p.copyEntries(from.root, infos)
+	}
 	for name, c := range p.copied {
 		if c.info.Mode().Type() != fs.ModeSymlink {
 			continue
@@ -107,31 +117,78 @@ func copyProject(from *files, dir string, wanted entryFilter) (*project, error) 
 	return p, nil
 }
 
-// copyEntry hashes the bytes that it copies, because the owner can edit the job's files meanwhile.
-func (p *project) copyEntry(from *os.Root, name string, info fs.FileInfo) (err error) {
-	var c copied
+// copyEntries copies files and links, given by path, into directories that exist.
+func (p *project) copyEntries(from *os.Root, infos map[string]fs.FileInfo) error {
+	var mu sync.Mutex // guards p.copied
+	return forEachDir(p.root, slices.Collect(maps.Keys(infos)), func(to *os.Root, names []string) error {
+		source, err := from.OpenRoot(filepath.Dir(names[0]))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = source.Close() }()
+		for _, name := range names {
+			c, err := copyEntry(source, to, infos[name])
+			if err != nil {
+				return fmt.Errorf("copy %q: %w", name, err)
+			}
+			if c.info != nil {
+				mu.Lock()
+				p.copied[name] = c
+				mu.Unlock()
+			}
+		}
+		return nil
+	})
+}
+
+// maxWorkers limits the directories that forEachDir handles at once. The CPU count also limits it.
+const maxWorkers = 8
+
+// forEachDir groups paths by directory, and calls do concurrently with each open directory and its
+// paths. A Root opens every parent of a path for each call, which dominates the time for small files.
+func forEachDir(root *os.Root, names []string, do func(dir *os.Root, names []string) error) error {
+	byDir := map[string][]string{}
+	for _, name := range names {
+		byDir[filepath.Dir(name)] = append(byDir[filepath.Dir(name)], name)
+	}
+	var group errgroup.Group
+	group.SetLimit(min(runtime.GOMAXPROCS(0), maxWorkers))
+	for name, names := range byDir {
+		group.Go(func() error {
+			dir, err := root.OpenRoot(name)
+			if err != nil {
+				return err
+			}
+			defer func() { _ = dir.Close() }()
+			return do(dir, names)
+		})
+	}
+	return group.Wait()
+}
+
+// copyEntry copies a file or a link between two directories, and skips other entries. It hashes the
+// bytes that it copies, because the owner can edit the job's files meanwhile.
+func copyEntry(from, to *os.Root, info fs.FileInfo) (c copied, err error) {
+	name := info.Name()
 	switch info.Mode().Type() {
 	case 0:
-		err = createFile(p.root, name, info.Mode(), info.ModTime(), func(to io.Writer) (err error) {
-			c.contents, err = contentsOf(from, name, to)
+		err = createFile(to, name, info.Mode(), info.ModTime(), func(file io.Writer) (err error) {
+			c.contents, err = contentsOf(from, name, file)
 			return err
 		})
 	case fs.ModeSymlink:
 		var target string
 		if target, err = from.Readlink(name); err == nil {
-			err = p.root.Symlink(target, name)
+			err = to.Symlink(target, name)
 		}
-		c.contents, _ = contentsOf(p.root, name, io.Discard)
+		c.contents, _ = contentsOf(to, name, io.Discard)
 	default:
-		return nil
+		return c, nil
 	}
 	if err == nil {
-		c.info, err = p.root.Lstat(name)
+		c.info, err = to.Lstat(name)
 	}
-	if err == nil {
-		p.copied[name] = c
-	}
-	return err
+	return c, err
 }
 
 // used returns the submitted paths on which the build has depended. opened is nil if all count.
@@ -139,7 +196,7 @@ func (p *project) used(opened map[string]bool) map[string]bool {
 	used := map[string]bool{}
 	for name, c := range p.copied {
 		// mv and ln take a file without opening it.
-		now, err := p.root.Lstat(name)
+		now, err := os.Lstat(filepath.Join(p.root.Name(), name))
 		movedOrChanged := err != nil || !os.SameFile(now, c.info) || changeTime(now) != changeTime(c.info)
 		if opened == nil || opened[name] || movedOrChanged {
 			used[name] = true
@@ -170,6 +227,7 @@ func (p *project) finish(opened map[string]bool, b *built) error {
 	for name := range p.used(opened) {
 		inputs[name] = input{Path: []byte(name), Contents: p.copied[name].contents}
 	}
+	var unwanted []string
 	err := walk(p.root.Name(), func(name string, info fs.FileInfo) error {
 		before, submitted := p.copied[name]
 		in, used := inputs[name]
@@ -182,10 +240,12 @@ func (p *project) finish(opened map[string]bool, b *built) error {
 		case info.IsDir() && p.dirs[name]:
 			return nil
 		case submitted && !used, info.Mode()&^(fs.ModeDir|fs.ModeSymlink)&fs.ModeType != 0:
-			return p.root.Remove(name)
+			unwanted = append(unwanted, name)
+			return nil
 		case submitted:
 			if in.Changed, _ = contentsOf(p.root, name, io.Discard); in.Changed == before.contents {
-				return p.root.Remove(name)
+				unwanted = append(unwanted, name)
+				return nil
 			}
 		}
 		in.Path = []byte(name)
@@ -194,5 +254,15 @@ func (p *project) finish(opened map[string]bool, b *built) error {
 		return nil
 	})
 	b.Inputs = slices.SortedFunc(maps.Values(inputs), func(a, b input) int { return bytes.Compare(a.Path, b.Path) })
-	return err
+	if err != nil {
+		return err
+	}
+	return forEachDir(p.root, unwanted, func(dir *os.Root, names []string) error {
+		for _, name := range names {
+			if err := dir.Remove(filepath.Base(name)); err != nil {
+				return fmt.Errorf("remove %q: %w", name, err)
+			}
+		}
+		return nil
+	})
 }
