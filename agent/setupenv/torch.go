@@ -144,7 +144,8 @@ func (j *job) choosesSource(inputs []input) bool {
 func (w *builder) installTorch(env string) error {
 	var wanted, others []string
 	for name, d := range w.replaced.installed {
-		switch pin := name + "==" + d.version; {
+		pin := name + "==" + d.version
+		switch {
 		case slices.Contains(torchPackages, name):
 			wanted = append(wanted, pin)
 		case d.isPublished() && d.version != "" && !regexp.MustCompile(`^(nvidia-|cuda-|triton$)`).MatchString(name):

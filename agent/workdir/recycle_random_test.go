@@ -199,7 +199,8 @@ func (h *host) writtenFiles(j Job) map[string]string {
 	all, written := describeTree(h.t, h.Path(j)), map[string]string{}
 	for e, err := range h.Results(h.t.Context(), j, Selection{}) {
 		h.must(err)
-		if name := string(e.Path); e.Type == bundle.Dir {
+		name := string(e.Path)
+		if e.Type == bundle.Dir {
 			written[name] = ""
 		} else {
 			written[name] = all[name]
