@@ -2,6 +2,7 @@ package setupenv
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"io/fs"
@@ -13,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-
-	"golang.org/x/sync/errgroup"
 
 	"rcd/internal/jobenv/packagelist"
 )
@@ -151,19 +150,27 @@ func forEachDir(root *os.Root, names []string, do func(dir *os.Root, names []str
 	for _, name := range names {
 		byDir[filepath.Dir(name)] = append(byDir[filepath.Dir(name)], name)
 	}
-	var group errgroup.Group
-	group.SetLimit(min(runtime.GOMAXPROCS(0), maxWorkers))
-	for name, names := range byDir {
-		group.Go(func() error {
-			dir, err := root.OpenRoot(name)
-			if err != nil {
-				return err
+	visit := func(name string) error {
+		dir, err := root.OpenRoot(name)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = dir.Close() }()
+		return do(dir, byDir[name])
+	}
+	// Package errgroup would add a module to the shim.
+	dirs := slices.Collect(maps.Keys(byDir))
+	errs := make([]error, min(runtime.GOMAXPROCS(0), maxWorkers))
+	var workers sync.WaitGroup
+	for w := range errs {
+		workers.Go(func() {
+			for i := w; i < len(dirs) && errs[w] == nil; i += len(errs) {
+				errs[w] = visit(dirs[i])
 			}
-			defer func() { _ = dir.Close() }()
-			return do(dir, names)
 		})
 	}
-	return group.Wait()
+	workers.Wait()
+	return cmp.Or(errs...)
 }
 
 // copyEntry copies a file or a link between two directories, and skips other entries. It hashes the

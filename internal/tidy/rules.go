@@ -232,7 +232,7 @@ var owners = map[string][]string{
 	"github.com/fxamacker/cbor/v2":             {"internal/codec"},
 	"github.com/klauspost/compress":            {"internal/net/compress"},
 	"github.com/tidwall/btree":                 {"internal/sorted"},
-	"golang.org/x/sync":                        {"controller/api", "controller/api/gateway", "cmd/rc/internal/fetch", "cmd/rc/internal/files", "cmd/rc/internal/volume", "cmd/rc/internal/slurm/runner", "controller", "controller/bundling", "internal/files/bundle/unpack", "agent/setupenv", "agent/workdir", "raftnode"},
+	"golang.org/x/sync":                        {"controller/api", "controller/api/gateway", "cmd/rc/internal/fetch", "cmd/rc/internal/files", "cmd/rc/internal/volume", "cmd/rc/internal/slurm/runner", "controller", "controller/bundling", "internal/files/bundle/unpack", "agent/workdir", "raftnode"},
 	"github.com/google/uuid":                   {"internal/ident"},
 	"github.com/git-pkgs/gitignore":            {"internal/files/worktree"},
 	"github.com/pelletier/go-toml/v2":          {"cmd/rc/internal/local/python", "cmd/rc/internal/diagnosis"},
