@@ -18,7 +18,7 @@ var (
 	})
 	// imports matches an import statement, or the option -m. Its groups are the package and the list of names.
 	imports = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?m)(?:^\s*(?:from +([\w.]+) +)?import| -m) +([\w.*]+(?:(?: as \w+)?, *[\w.]+)*|\()`)
+		return regexp.MustCompile(`(?m)(?:^\s*(?:from +([\w.]+) +)?import| -m)\b *(\([^)]*\)|[^\n;#]*)`)
 	})
 )
 
@@ -90,10 +90,14 @@ func (w *walk) addNamed(code, dir string) {
 		w.add(Call{File: name}.Path(w.cwd))
 		w.add(filepath.Join(dir, path.Base(name)))
 	}
-	for _, m := range imports().FindAllStringSubmatch(code, -1) {
+	for _, m := range imports().FindAllStringSubmatch(strings.ReplaceAll(code, "\\\n", " "), -1) {
 		w.addModule(m[1], dir)
-		for item := range strings.SplitSeq(m[2], ",") {
-			name := strings.Fields(item)[0]
+		for item := range strings.SplitSeq(strings.Trim(m[2], "()"), ",") {
+			words := strings.Fields(item)
+			if len(words) == 0 {
+				continue
+			}
+			name := strings.Trim(words[0], `"'`)
 			w.addModule(m[1]+"."+name, dir)
 			if strings.HasPrefix(m[0], " -m") {
 				w.addModule(name+".__main__", w.cwd)
