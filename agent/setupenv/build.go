@@ -54,7 +54,7 @@ func (j *job) build(dir string, base *built) (*built, error) {
 			j.say("%s", f.Text)
 			err = m.setupErr // it may have another cause
 		case err != nil && m.optional && !isSignal(err):
-			j.say("keeping the default PyTorch, which cannot use the GPU, because the environment has another GPU framework; to try again, add --rebuild")
+			j.say("cannot replace PyTorch; building again with the default one")
 			w.replaced, w.keepsTorch = nil, true
 			b, err = w.attemptFromEmpty()
 		}
@@ -169,7 +169,7 @@ func (w *builder) begin(env, project string) error {
 	if w.base == nil {
 		return w.beginEmpty(env, project)
 	}
-	w.record.Fallback, w.record.Replaced, w.record.KeepsTorch = w.base.Fallback, w.base.Replaced, w.base.KeepsTorch
+	w.record.Fallback, w.record.Replaced = w.base.Fallback, w.base.Replaced
 	w.say("starting from a clone of the last environment; removed dependencies stay installed until --rebuild, unless your tool syncs to a lockfile")
 	if err := w.base.clone(w.Store, env, env, project); err != nil {
 		return err

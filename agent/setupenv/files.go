@@ -113,8 +113,11 @@ func contentsOf(root *os.Root, name string, copy io.Writer) (string, error) {
 		return "", err
 	}
 	defer func() { _ = file.Close() }()
+	if info, err = file.Stat(); err != nil { // the path may have been replaced since Lstat
+		return "", err
+	}
 	sum := sha256.New()
-	// The limit also keeps io.Copy from allocating a large buffer for a small file.
+	// With a limit, io.Copy allocates no large buffer for a small file.
 	if _, err := io.Copy(io.MultiWriter(sum, copy), io.LimitReader(file, info.Size())); err != nil {
 		return "", err
 	}

@@ -116,7 +116,8 @@ type built struct {
 	UV       bool      `json:"uv,omitempty"`       // the host provides uv
 	Fallback bool      `json:"fallback,omitempty"` // it lacks the preferredVersion
 	Replaced bool      `json:"replaced,omitempty"` // its PyTorch is from installTorch
-	// KeepsTorch is set if an optional replacement of PyTorch has failed. Incremental builds do not repeat it.
+	// KeepsTorch is set if an optional replacement of PyTorch has failed. Incremental builds repeat it
+	// only for another version.
 	KeepsTorch bool      `json:"keeps_torch,omitempty"`
 	Inputs     []input   `json:"inputs,omitempty"`
 	Products   []product `json:"products,omitempty"`

@@ -87,12 +87,13 @@ func (w *builder) checkTorch(env string, inputs []input) error {
 		return nil
 	}
 	installed := installedIn(env)
-	if w.base != nil && w.base.Replaced {
+	if w.base != nil && (w.base.Replaced || w.base.KeepsTorch) {
 		before := installedIn(filepath.Join(w.Store, w.base.name, envDir))
-		isChanged := func(name string) bool { return installed[name] != before[name] }
-		if slices.ContainsFunc(torchPackages, isChanged) || w.choosesSource(inputs) {
+		changed := slices.ContainsFunc(torchPackages, func(name string) bool { return installed[name] != before[name] })
+		if w.base.Replaced && (changed || w.choosesSource(inputs)) {
 			return errors.New("the clone may mix builds of PyTorch") // so the build starts again, from an empty environment
 		}
+		w.record.KeepsTorch = w.base.KeepsTorch && !changed
 	}
 	cuda := torchCUDA(env)
 	if cuda <= majorOf(w.CUDA) {
@@ -103,6 +104,9 @@ func (w *builder) checkTorch(env string, inputs []input) error {
 	m.replaceable = installed["torch"].version != "" && !slices.ContainsFunc(torchPackages, isChosen) && !w.choosesSource(inputs)
 	m.optional = slices.ContainsFunc(slices.Collect(maps.Keys(installed)), regexp.MustCompile(otherFrameworks).MatchString)
 	if m.optional && (!m.replaceable || w.record.KeepsTorch) {
+		if w.record.KeepsTorch {
+			w.say("keeping the default PyTorch, which cannot use the GPU, because the environment has another GPU framework; to try again, add --rebuild")
+		}
 		return nil
 	}
 	m.failure = w.driverFailure(m, w.torchAdvice(installed, false))

@@ -92,7 +92,8 @@ func TestACloneDoesNotRepeatAFailedOptionalReplacement(t *testing.T) {
 	p := onCUDA12("pip install $(cat list)")
 	p.Project = "p"
 	h.want(h.command(p, submitted{"list": "torch cupy"}, showPackages, "FAKE_TORCH=offline"), "cupy=1 torch=2 ", "--rebuild")
-	h.want(h.command(p, submitted{"list": "torch cupy six"}, showPackages), "cupy=1 six=2 torch=2 ", "clone")
+	h.want(h.command(p, submitted{"list": "torch cupy six"}, showPackages), "cupy=1 six=2 torch=2 ", "--rebuild")
+	h.want(h.command(p, submitted{"list": "torch==1 cupy six"}, showPackages), "cupy=1 six=2 torch=1+cu128 ", "building again")
 }
 
 func TestACloneDoesNotMixBuildsOfPyTorch(t *testing.T) {

@@ -58,7 +58,8 @@ func (m *mover) enter(n *node) (bool, error) {
 	parent := m.into[len(m.into)-1]
 	switch n.stat.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
-		if slices.Contains(cacheMarks[:], n.name) { // without it, what the job wrote beside it would be a result
+		// Keep a cache's marker, or the job's files in that cache would become results.
+		if slices.Contains(cacheMarks[:], n.name) {
 			return false, nil
 		}
 		return false, m.moveFile(n, parent)
