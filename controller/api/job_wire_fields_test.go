@@ -62,7 +62,7 @@ func TestAJobShowsEachFieldOfItsSubmit(t *testing.T) {
 func TestEachFieldOfAShownJobComesFromItsRow(t *testing.T) {
 	// These wire.Job fields are not set by wireJob, but by shownJob, abridger, sharedHosts, showJob
 	// or the code in submit.go.
-	elsewhere := []string{"Preemption", "NoContact", "Abridged", "SharedHosts", "RepeatedBy", "HeldFor", "Cards", "LimitOfDevice", "DiskWarning"}
+	elsewhere := []string{"Preemption", "NoContact", "Abridged", "SharedHosts", "RepeatedBy", "HeldFor", "Cards", "LimitOfDevice", "DiskWarning", "UnopenedGPU"}
 
 	// No single job can have every wire.Job field set, so use a failed job and a queued one.
 	failed := nonzero.All[model.Job]()
