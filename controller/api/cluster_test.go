@@ -94,6 +94,7 @@ type node struct {
 	contactsAge time.Duration
 	through     map[string]string // ReadInfo.Through
 	refusals    map[string]HostRefusal
+	unopened    map[string][]wire.UnopenedJob
 	activity    map[string]ServiceActivity
 	events      *eventlog.Log
 	decisions   audit.Decisions
@@ -435,7 +436,7 @@ func (n *node) Read(_ context.Context, o ReadOptions) (*fsm.View, ReadInfo, erro
 		return nil, ReadInfo{}, raftnode.ErrNoLeader
 	}
 	c.mu.Lock()
-	info := ReadInfo{Leader: leader, Now: c.now}
+	info := ReadInfo{Leader: leader, Now: c.now, Unopened: n.unopened}
 	c.mu.Unlock()
 	if o.Stale {
 		info.Age = 1234 * time.Millisecond
