@@ -54,9 +54,14 @@ func (t typedJob) checkTokens(assigned int, env map[string]string, secrets *mode
 	if line == "" || secrets.CheckNoSecretIn("the suggestion", line) != nil {
 		return found.CheckCommand(program)
 	}
-	step := suggest.Run("Pass it as a secret", words...)
+	message, label := suggest.Text(found.Revealed("the command")), "Pass it as a secret"
+	if export := found.Exports(); export != nil {
+		message = message.With(suggest.Step{Label: "Export the URL, with its password in place of PASSWORD", Args: export, Incomplete: true})
+		label = "Then pass it as a secret"
+	}
+	step := suggest.Run(label, words...)
 	if tokens.In(words...) != nil { // the shell must expand the variables that replace them
 		step = suggest.Advice(step.Label + ": " + line)
 	}
-	return failure.Misuse(suggest.Text(found.Revealed("the command")).With(step))
+	return failure.Misuse(message.With(step))
 }

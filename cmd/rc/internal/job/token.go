@@ -18,7 +18,8 @@ import (
 	"rcd/wire"
 )
 
-// Token is an environment variable for which envfile.IsToken is true.
+// Token is an environment variable for which envfile.IsToken is true, or a URL with a password. The
+// whole URL is the value, because a password can be too short to mask.
 type Token struct {
 	Name  string
 	value string
@@ -26,7 +27,17 @@ type Token struct {
 	inShell bool
 	// inJob is true if the job receives the variable with this value.
 	inJob bool
+	isURL bool
+	// example is set for a URL that no variable has yet. It is the URL without its password, and Name
+	// is a suggestion.
+	example string
 }
+
+// urlEnv is the name that rc suggests for a URL with a password.
+const urlEnv = "SECRET_URL"
+
+// Unnamed reports whether the token is a URL that no variable has yet.
+func (t Token) Unnamed() bool { return t.example != "" }
 
 // Passable reports whether a job can receive the token as a secret under its own name.
 func (t Token) Passable() bool {
@@ -48,15 +59,19 @@ type Tokens []Token
 // FindTokens returns the tokens among the shell's variables, given as NAME=VALUE, and the job's.
 // Each value appears once, under the name that is the easiest to pass to the job.
 func FindTokens(environ []string, env map[string]string) (tokens Tokens) {
-	for name, value := range env {
-		if envfile.IsToken(name, value) {
-			tokens = append(tokens, Token{Name: name, value: value, inShell: slices.Contains(environ, name+"="+value), inJob: true})
+	add := func(t Token) {
+		isRandom := envfile.IsToken(t.Name, t.value)
+		t.isURL = !isRandom && envfile.PasswordURLs(t.value) != nil
+		if isRandom || t.isURL {
+			tokens = append(tokens, t)
 		}
 	}
+	for name, value := range env {
+		add(Token{Name: name, value: value, inShell: slices.Contains(environ, name+"="+value), inJob: true})
+	}
 	for _, pair := range environ {
-		if name, value, _ := strings.Cut(pair, "="); envfile.IsToken(name, value) {
-			tokens = append(tokens, Token{Name: name, value: value, inShell: true})
-		}
+		name, value, _ := strings.Cut(pair, "=")
+		add(Token{Name: name, value: value, inShell: true})
 	}
 	effort := func(t Token) int {
 		switch {
@@ -74,9 +89,34 @@ func FindTokens(environ []string, env map[string]string) (tokens Tokens) {
 	return slices.CompactFunc(tokens, func(a, b Token) bool { return a.value == b.value })
 }
 
-// In returns the tokens whose values appear in the texts, even if a shell has split a value at its
-// white space.
-func (tokens Tokens) In(texts ...string) (found Tokens) {
+// WithoutURLs returns the tokens for which envfile.IsToken is true.
+func (tokens Tokens) WithoutURLs() Tokens {
+	return slices.DeleteFunc(slices.Clone(tokens), func(t Token) bool { return t.isURL })
+}
+
+// In returns the tokens that appear in the texts, followed by the other URLs with a password.
+func (tokens Tokens) In(texts ...string) Tokens {
+	found := tokens.knownIn(texts...)
+	for _, u := range envfile.PasswordURLs(strings.Join(texts, " ")) {
+		covers := func(t Token) bool {
+			inVariable := !t.Unnamed() && strings.Contains(t.value, u.Before+u.Password)
+			return inVariable || t.value == u.Text() || t.value == u.Password
+		}
+		if slices.ContainsFunc(found, covers) {
+			continue
+		}
+		name, taken := urlEnv, slices.Concat(tokens, found).Names()
+		for n := 2; slices.Contains(taken, name); n++ {
+			name = fmt.Sprintf("%s_%d", urlEnv, n)
+		}
+		found = append(found, Token{Name: name, value: u.Text(), isURL: true, example: u.Before + "PASSWORD" + u.After})
+	}
+	return found
+}
+
+// knownIn returns the tokens whose values appear in the texts, even if a shell has split a value at
+// its white space.
+func (tokens Tokens) knownIn(texts ...string) (found Tokens) {
 	if len(tokens) == 0 {
 		return nil
 	}
@@ -93,7 +133,7 @@ func (tokens Tokens) In(texts ...string) (found Tokens) {
 // Holders returns the sorted names of the variables in env that contain a token, such as a URL with
 // a password. A job that has a token as a secret must have these as secrets too.
 func (tokens Tokens) Holders(env map[string]string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(env)), func(name string) bool { return tokens.In(env[name]) == nil })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(env)), func(name string) bool { return tokens.knownIn(env[name]) == nil })
 }
 
 // Check returns a usage error if a text that all users can read contains a token. what names the
@@ -127,6 +167,9 @@ func (tokens Tokens) CheckCommand(command []string) error {
 
 // Revealed returns the start of the message that refuses these tokens in what.
 func (tokens Tokens) Revealed(what string) string {
+	if slices.ContainsFunc(tokens, Token.Unnamed) {
+		return what + " contains a URL with a password, and other users could read it"
+	}
 	return fmt.Sprintf("%s contains the value of %s, and other users could read it", what, textfmt.Line(strings.Join(tokens.Names(), " and ")))
 }
 
@@ -139,7 +182,25 @@ func (tokens Tokens) Names() (names []string) {
 	return slices.Compact(names)
 }
 
+// Exports returns the command that exports the unnamed URLs, with PASSWORD in place of each
+// password. It returns nil if there are none, or if the command would reveal one of the tokens.
+func (tokens Tokens) Exports() (command []string) {
+	for _, t := range tokens {
+		if t.Unnamed() {
+			command = append(command, t.Name+"="+t.example)
+		}
+	}
+	named := slices.DeleteFunc(slices.Clone(tokens), Token.Unnamed)
+	if command == nil || named.knownIn(command...) != nil {
+		return nil
+	}
+	return append([]string{"export"}, command...)
+}
+
 func (t Token) secretAdvice() string {
+	if t.Unnamed() {
+		return fmt.Sprintf("export the whole URL as %s, pass it with --secret %[1]s", t.Name)
+	}
 	if !t.Passable() {
 		return "export it under another name for --secret"
 	}

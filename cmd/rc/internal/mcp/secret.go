@@ -88,6 +88,8 @@ func checkCommandTokens(command string, env map[string]string) error {
 	token := found[0]
 	advice := fmt.Sprintf(`write "$%s" in its place`, token.Name)
 	switch {
+	case token.Unnamed():
+		advice = fmt.Sprintf(`pass the whole URL as %s in env, which other users cannot read, and %s`, token.Name, advice)
 	case !token.Passable():
 		advice = "ask the user to export it under another name for rc mcp --secret"
 	case !token.InJob():

@@ -56,6 +56,6 @@ func (r *submission) addSetup(o *client.SubmitOptions) {
 			env[name] = value
 		}
 	}
-	o.Secrets = job.FindTokens(nil, env).Holders(env) // so that the build's output masks them
+	o.Secrets = job.FindTokens(nil, env).WithoutURLs().Holders(env) // so that the build's output masks them
 	maps.Copy(o.Env, env)
 }

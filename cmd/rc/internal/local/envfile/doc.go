@@ -3,5 +3,5 @@
 // looks like a name may be part of a multiline secret.
 //
 // Start with Read in envfile.go. value.go handles quotes and comments. token.go decides which
-// variables hold tokens.
+// variables hold tokens, and url.go which URLs contain a password.
 package envfile

@@ -43,9 +43,20 @@ var pathEnd = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`
 // IsToken reports whether an environment variable holds a token: its name is usual for a secret,
 // and its value is long and looks random. Words, numbers and paths are not tokens, because commands
 // and logs contain them for ordinary reasons.
-func IsToken(name, value string) bool {
+func IsToken(name, value string) bool { return mask.IsSecretName(name) && isRandom(value) }
+
+// LooksLikeToken is IsToken for a value that is known to be secret, whatever its name. It is also
+// true for a URL whose password is such a value.
+func LooksLikeToken(value string) bool {
+	if urls := PasswordURLs(value); len(urls) > 0 {
+		value = urls[0].Password
+	}
+	return isRandom(value)
+}
+
+func isRandom(value string) bool {
 	value = strings.TrimSpace(value)
-	if !mask.IsSecretName(name) || len(value) < minTokenBytes {
+	if len(value) < minTokenBytes {
 		return false
 	}
 	if pathStart().MatchString(value) || pathEnd().MatchString(value) {
