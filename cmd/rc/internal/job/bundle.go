@@ -224,6 +224,9 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) er
 	}
 	for stores := 1; ; stores++ {
 		tree, err := r.snapshot(o, options)
+		if stores == 1 && r.listed != nil { // even after an error, which may lead to a direct copy
+			err = cmp.Or(r.checkSentSecrets(r.listed, o), err)
+		}
 		if err != nil {
 			return err
 		}
@@ -235,7 +238,6 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) er
 			return err
 		}
 		if stores == 1 {
-			r.warnOfSentSecrets(tree.Listed(), o)
 			r.warnOfIgnoredPaths(tree.Listed(), o)
 			r.reportPackages()
 		}

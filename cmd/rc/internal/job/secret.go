@@ -5,15 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/internal/auth/mask"
-	"rcd/internal/files/worktree"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -157,31 +153,6 @@ func (r *Tracker) addSecrets(a *Again, earlier *wire.Job) (err error) {
 		c.Env, c.Secrets = env, append(slices.Clip(c.Secrets), name)
 	}
 	return nil
-}
-
-// maxSearchedFile is the size of the largest file that warnOfSentSecrets reads, in bytes.
-const maxSearchedFile = 64 << 10
-
-// warnOfSentSecrets reports the files of --sync that contain a secret of the job, because they stay in the cluster long
-// after its end. It reads only files with a name such as .env or secrets.yaml, so that a large tree stays fast.
-func (r *Tracker) warnOfSentSecrets(tree *worktree.Tree, o client.SubmitOptions) {
-	if len(o.Secrets) == 0 {
-		return
-	}
-	for _, e := range tree.Entries {
-		base := strings.ToLower(path.Base(e.Path))
-		suspiciousName := strings.Contains(base, "env") || strings.Contains(base, "secret")
-		if !e.Mode.IsRegular() || e.Size > maxSearchedFile || !suspiciousName {
-			continue
-		}
-		data, _ := os.ReadFile(filepath.Join(tree.Dir, e.Path)) // the upload reports an error
-		for _, name := range o.Secrets {
-			if strings.Contains(string(data), strings.TrimSpace(o.Env[name])) {
-				r.emit(Warning{Text: fmt.Sprintf("%q contains the secret %s, and the cluster stores it with the other files; add it to .rcignore, as the job gets the variable anyway", e.Path, name)})
-				break
-			}
-		}
-	}
 }
 
 // warnOfSharedAccount reports the hosts on which other users could read the secrets of a submit.
