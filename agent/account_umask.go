@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"os"
 	"strings"
 
 	"rcd/agent/config"
 	"rcd/agent/orders"
+	"rcd/agent/samepath"
 	"rcd/agent/shim"
 	"rcd/agent/tunnel"
 	"rcd/wire"
@@ -17,10 +19,22 @@ func (a *agent) passUmask(j *job, start *wire.StartJob, as config.Account, spec 
 	if !isOwnAccount(start, as, a.config.DeviceRunAs(orders.NamesOf(orders.UserDevices(start))[0])) {
 		return
 	}
-	spec.OwnUmask = start.Umask
+	sharedGroup := (start.PrivateGroup || j.ownProgram) && hasSharedGroup(as)
+	spec.OwnUmask = start.Umask.InAccount(start.PrivateGroup, sharedGroup)
 	if j.ownProgram { // one SSH server serves many clients
 		spec.Env[tunnel.ClientUmaskEnv] = "1"
+		if sharedGroup {
+			spec.Env[tunnel.SharedGroupEnv] = "1"
+		}
 	}
+}
+
+// hasSharedGroup reports whether other users may be in an account's primary group.
+func hasSharedGroup(as config.Account) bool {
+	if as.User == nil {
+		return !samepath.HasPrivateGroup(uint32(os.Getuid()), uint32(os.Getgid()))
+	}
+	return !samepath.HasPrivateGroup(as.User.UID, as.User.GID)
 }
 
 // isOwnAccount reports whether a job's account is its submitter's: by run_as: submitter, or by its

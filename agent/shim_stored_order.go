@@ -24,7 +24,7 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.Workdir = nil
 	start.Serves = nil
 	start.Merge, start.Screen = false, ""
-	start.Umask = ""
+	start.Umask, start.PrivateGroup = "", false
 	start.ConfinedBy = ""
 	return start
 }

@@ -13,7 +13,7 @@ import (
 var fieldProtocols = map[int][]string{
 	0: {"Kind", "Pinned", "Selector", "Command", "Cwd", "Env", "Submitter", "ClientKey", "Priority", "MaxRuntimeS",
 		"IdleTimeoutS", "Stdio", "Note", "NoWait", "Hold", "SessionS", "StartWithinMS", "SessionQueue", "ClientCwd",
-		"ClientVenv", "Count", "Hosts", "Retries", "Of", "Files", "Mounts", "Notify", "After", "Name", "NoGPU", "CPUs", "NoResults", "ResumeSaved", "Merge", "Mirror", "Screen", "VolumeSubdir", "Umask"},
+		"ClientVenv", "Count", "Hosts", "Retries", "Of", "Files", "Mounts", "Notify", "After", "Name", "NoGPU", "CPUs", "NoResults", "ResumeSaved", "Merge", "Mirror", "Screen", "VolumeSubdir", "Umask", "PrivateGroup"},
 	3:  {"Image"},
 	4:  {"Bundle"},
 	5:  {"Entrypoint", "NoEntrypoint", "Pull", "MemoryBytes", "Requeue", "Preemptible", "KeepS"},

@@ -140,6 +140,9 @@ type JobSpec struct {
 	// Umask is the submitter's. A host applies it only if the job runs in the submitter's own
 	// account, and an older host ignores it.
 	Umask Umask `cbor:"1460,keyasint,omitempty"`
+	// PrivateGroup means that Umask was chosen for a primary group that has no other user. See
+	// Umask.InAccount.
+	PrivateGroup bool `cbor:"1612,keyasint,omitempty"`
 	// VRAMBytes is the most GPU memory that the job needs on each device. With it, a job that takes
 	// one device can get a part of a GPU. 0: the job takes whole GPUs.
 	VRAMBytes int64 `cbor:"1490,keyasint,omitempty"`

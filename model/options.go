@@ -61,6 +61,7 @@ const (
 	optVolumeSubdir
 	optUmask
 	optVRAM
+	optPrivateGroup
 )
 
 func (o option) when(set bool) option {
@@ -128,6 +129,7 @@ func (s *JobSpec) options() option {
 		optVolumes.when(len(s.Volumes) > 0) |
 		optVolumeSubdir.when(s.VolumeSubdir != "") |
 		optUmask.when(s.Umask != "") |
+		optPrivateGroup.when(s.PrivateGroup) |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -148,7 +150,7 @@ type refusal struct {
 // Sets of related options. Every kind of job accepts optsOfAll, except that a service cannot set
 // Kind.
 const (
-	optsOfAll       = optKind | optPinned | optSubmitter | optClientKey | optNote | optClientCwd | optClientVenv | optUmask
+	optsOfAll       = optKind | optPinned | optSubmitter | optClientKey | optNote | optClientCwd | optClientVenv | optUmask | optPrivateGroup
 	optsOfProcess   = optCommand | optCwd | optEnv | optSecrets | optIdleTimeout
 	optsOfImage     = optImage | optEntrypoint | optNoEntrypoint | optPull
 	optsOfContainer = optsOfImage | optMounts

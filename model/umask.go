@@ -19,6 +19,20 @@ func (u Umask) Bits() (bits int, ok bool) {
 	return int(n), err == nil && len(u) == 3
 }
 
+// InAccount returns the umask for a job in the submitter's own account. It never lets others write.
+// Systems such as Ubuntu allow group write only because each user has a private group, so that is
+// dropped if the submitter's primary group is private and the account's is shared.
+func (u Umask) InAccount(privateGroup, sharedGroup bool) Umask {
+	bits, ok := u.Bits()
+	if !ok {
+		return ""
+	}
+	if privateGroup && sharedGroup {
+		bits |= 0o020
+	}
+	return UmaskOf(bits | 0o002)
+}
+
 // Check returns an error for a umask that is neither empty nor valid.
 func (u Umask) Check() error {
 	if _, ok := u.Bits(); u != "" && !ok {

@@ -117,10 +117,22 @@ func othersMay(permission uint32, dir string, stat unix.Stat_t) bool {
 	if hasACL || int(stat.Gid) != os.Getegid() {
 		return true
 	}
-	// os/user could load NSS modules from the job's mount namespace into the privileged helper.
+	users, groups := readAccounts()
+	return !hasPrivateGroup(stat, os.Geteuid(), users, groups)
+}
+
+// readAccounts returns the local user database. os/user could load NSS modules from the job's mount
+// namespace into the privileged helper.
+func readAccounts() (passwdFile, groupFile string) {
 	users, _ := os.ReadFile("/etc/passwd")
 	groups, _ := os.ReadFile("/etc/group")
-	return !hasPrivateGroup(stat, os.Geteuid(), string(users), string(groups))
+	return string(users), string(groups)
+}
+
+// HasPrivateGroup reports whether an account is alone in its primary group.
+func HasPrivateGroup(uid, gid uint32) bool {
+	users, groups := readAccounts()
+	return hasPrivateGroup(unix.Stat_t{Uid: uid, Gid: gid}, int(uid), users, groups)
 }
 
 // hasPrivateGroup reports whether an account is alone in a directory's group, which is its primary

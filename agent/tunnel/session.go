@@ -28,6 +28,9 @@ const ClientPlaceEnv = "RC_SSH_CLIENT_PLACE"
 // account.
 const ClientUmaskEnv = "RC_SSH_CLIENT_UMASK"
 
+// SharedGroupEnv is set with ClientUmaskEnv if the account shares its primary group.
+const SharedGroupEnv = "RC_SSH_SHARED_GROUP"
+
 // internalSFTP is the command of a session for scp and sftp.
 const internalSFTP = "internal-sftp"
 
@@ -85,7 +88,7 @@ func startSession(server string) error {
 	if mask, ok := sessionUmask(server); ok {
 		unix.Umask(mask)
 	}
-	for _, name := range []string{JobsEnv, ClientPlaceEnv, ClientUmaskEnv, model.SSHCwdEnv, model.SSHVenvEnv, model.SSHUmaskEnv} {
+	for _, name := range []string{JobsEnv, ClientPlaceEnv, ClientUmaskEnv, SharedGroupEnv, model.SSHCwdEnv, model.SSHVenvEnv, model.SSHUmaskEnv, model.SSHPrivateGroupEnv} {
 		_ = os.Unsetenv(name)
 	}
 	argv := []string{shell}
@@ -138,7 +141,8 @@ func enterJob(server string) error {
 // sessionUmask returns the client's umask if it applies. Otherwise it returns the server's, to which
 // sshd has added 022. Plain ssh and editors send none.
 func sessionUmask(server string) (mask int, ok bool) {
-	if mask, ok = model.Umask(os.Getenv(model.SSHUmaskEnv)).Bits(); ok && os.Getenv(ClientUmaskEnv) != "" {
+	own := model.Umask(os.Getenv(model.SSHUmaskEnv)).InAccount(os.Getenv(model.SSHPrivateGroupEnv) == "true", os.Getenv(SharedGroupEnv) != "")
+	if mask, ok = own.Bits(); ok && os.Getenv(ClientUmaskEnv) != "" {
 		return mask & 0o077, true // as for jobs
 	}
 	status, _ := os.ReadFile(server + "/status")

@@ -190,7 +190,7 @@ func (s *sshServer) config(keys string) string {
 		"PrintMotd no",
 		"PrintLastLog no",
 		"MaxSessions 100",
-		"AcceptEnv LC_* COLORTERM " + model.SSHCwdEnv + " " + model.SSHVenvEnv + " " + model.SSHUmaskEnv,
+		"AcceptEnv LC_* COLORTERM " + model.SSHCwdEnv + " " + model.SSHVenvEnv + " " + model.SSHUmaskEnv + " " + model.SSHPrivateGroupEnv,
 		s.sessions,
 	}, "\n") + "\n"
 }

@@ -16,7 +16,7 @@ import (
 
 func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume", "ResumeSaved", "Serves", "Merge", "Screen", "Rebuild"}
-	dropped = append(dropped, "Umask") // no field of the request; inheritUmask keeps it
+	dropped = append(dropped, "Umask", "PrivateGroup") // no fields of the request; inheritUmask keeps them
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
 		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
 		if field.Name == "From" { // leave Dependency.Any unset, or the job would also be copied to After

@@ -29,7 +29,7 @@ func submitHintsIn(r *http.Request) (submitHints, error) {
 		}
 		found[wire.HeaderUmask] = string(umask)
 	}
-	for _, name := range []string{wire.HeaderMerge, wire.HeaderSurvive} {
+	for _, name := range []string{wire.HeaderMerge, wire.HeaderSurvive, wire.HeaderPrivateGroup} {
 		n, err := numberIn(r, name)
 		if err != nil {
 			return nil, err
@@ -41,12 +41,12 @@ func submitHintsIn(r *http.Request) (submitHints, error) {
 	return found, nil
 }
 
-// umask returns the submitter's umask, or "" if the cluster cannot store it yet.
-func (h submitHints) umask(v *view) model.Umask {
-	if v.FeatureLevel() < command.LevelUmask {
-		return ""
+// setUmask gives a job the submitter's umask, as far as the cluster can store it yet.
+func (h submitHints) setUmask(v *view, spec *model.JobSpec) {
+	if v.FeatureLevel() >= command.LevelUmask {
+		spec.Umask = model.Umask(h[wire.HeaderUmask])
 	}
-	return model.Umask(h[wire.HeaderUmask])
+	spec.PrivateGroup = v.FeatureLevel() >= command.LevelPrivateGroup && h[wire.HeaderPrivateGroup] != ""
 }
 
 // inheritUmask gives a resubmitted job the umask of the earlier one if the client has sent none.
@@ -54,6 +54,9 @@ func (h submitHints) umask(v *view) model.Umask {
 func (h submitHints) inheritUmask(earlier *model.Job) {
 	if h[wire.HeaderUmask] == "" && earlier.Umask != "" {
 		h[wire.HeaderUmask] = string(earlier.Umask)
+		if earlier.PrivateGroup {
+			h[wire.HeaderPrivateGroup] = "1"
+		}
 	}
 }
 
@@ -73,7 +76,7 @@ func (s *server) applySubmitHints(ctx context.Context, requested submitHints, su
 	merge, survive := requested[wire.HeaderMerge] != "", requested[wire.HeaderSurvive] != ""
 	for i := range jobs {
 		j := &jobs[i]
-		j.Umask = requested.umask(v)
+		requested.setUmask(v, j)
 		// The programs behind rc ssh and rc forward (OwnProgram) speak a protocol on stdout, which
 		// merging in stderr would corrupt.
 		j.Merge = merge && j.Kind == model.KindJob && !j.OwnProgram()

@@ -49,6 +49,20 @@ func TestTheUmaskHeaderReachesEveryKindOfSubmission(t *testing.T) {
 		want("an array member", model.JobID(number+2), "077")
 		want("a service", serve(), "077")
 
+		ubuntu := []string{wire.HeaderUmask, "002", wire.HeaderPrivateGroup, "1"}
+		wantGroup := func(what, id string, private bool) {
+			t.Helper()
+			if number, _ := model.ParseJobID(id); c.job(number).PrivateGroup != private {
+				t.Errorf("%s: PrivateGroup is not %t", what, private)
+			}
+		}
+		wantGroup("a job below the feature level", n.submit(submitTrue, ubuntu...).ID, false)
+		raise(command.LevelPrivateGroup)
+		first = n.submit(submitTrue, ubuntu...).ID
+		wantGroup("a job", first, true)
+		wantGroup("a job repeated without a umask", again(first), true)
+		wantGroup("a job repeated from a shared group", again(first, wire.HeaderUmask, "002"), false)
+
 		for _, invalid := range []string{"77", "0077", "088", "+77", "u=rwx"} {
 			if resp, raw := n.do("POST", "/v1/jobs", clientToken, submitTrue, wire.HeaderUmask, invalid); resp.StatusCode != http.StatusBadRequest {
 				t.Errorf("the umask %q: status %d, want 400: %s", invalid, resp.StatusCode, raw)

@@ -127,7 +127,7 @@ func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.S
 	if err != nil {
 		return nil, err
 	}
-	spec.Umask = c.submitHints.umask(v)
+	c.submitHints.setUmask(v, &spec)
 	job := &command.JobEnqueue{Jobs: []model.JobSpec{spec}}
 	if err := s.checkAnyGPU(ctx, in.Job, c.request()); err != nil {
 		return nil, err

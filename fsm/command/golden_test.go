@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = LevelUmask
+const lastLevel = LevelPrivateGroup
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -101,6 +101,8 @@ var fieldLevels = map[string]uint32{
 	"Prepared.Missing": 6, "MissingPaths.First": 6, "MissingPaths.More": 6, "MissingPath.Index": 6, "MissingPath.Nearest": 6,
 	"Outcome.DiskFull": 10,
 	"JobSpec.Umask":    11,
+
+	"JobSpec.PrivateGroup": 12,
 
 	"JobSpec.VRAMBytes": 11, "AgentRegister.Parts": 11, "AgentRegister.OnlyParts": 11, "DeviceSpec.FormerParts": 11,
 

@@ -91,6 +91,10 @@ func usesMirrorHome(s *model.JobSpec) bool { return s.Mirror != nil && s.Mirror.
 // LevelUmask is the first feature level at which a job can have its submitter's umask.
 const LevelUmask = 11
 
+// LevelPrivateGroup is the first feature level at which a job records that its submitter has a
+// private group.
+const LevelPrivateGroup = 12
+
 // LevelParts is the first feature level at which a GPU can be divided into parts, and a job can
 // state its GPU memory.
 const LevelParts = 11
@@ -128,6 +132,7 @@ var additions = levelTable{
 	fieldAt(LevelRevokedNames, func(b *TokenCreate) bool { return b.SameUser }),
 	fieldAt(LevelRevokedNames, func(b *PersonSet) bool { return b.SameUser }),
 	fieldAt(LevelParts, func(b *ServiceSet) bool { return b.Spec.VRAMBytes != 0 }),
+	fieldAt(LevelPrivateGroup, func(b *ServiceSet) bool { return b.Spec.PrivateGroup }),
 	fieldAt(LevelUmask, func(b *ServiceSet) bool { return b.Spec.Umask != "" }),
 	fieldAt(LevelMirrorHome, func(b *ServiceSet) bool { return usesMirrorHome(&b.Spec) }),
 	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),
@@ -167,6 +172,7 @@ var additions = levelTable{
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
 	optionAt(LevelParts, func(s *model.JobSpec) bool { return s.VRAMBytes != 0 }),
+	optionAt(LevelPrivateGroup, func(s *model.JobSpec) bool { return s.PrivateGroup }),
 	optionAt(LevelUmask, func(s *model.JobSpec) bool { return s.Umask != "" }),
 	optionAt(LevelMirrorHome, usesMirrorHome),
 	optionAt(LevelVolumes, usesVolumes),

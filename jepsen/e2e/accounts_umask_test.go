@@ -11,7 +11,7 @@ func TestAJobHasItsSubmittersUmaskOnlyInTheirOwnAccount(t *testing.T) {
 	t.Parallel()
 	needSSH(t)
 	c := startPerUserWith(t, Options{Controllers: 1, Devices: 3},
-		"useradd --no-log-init --create-home ann; useradd --no-log-init --create-home team")
+		"useradd --no-log-init --create-home ann; useradd --no-log-init --create-home team; useradd --no-log-init --create-home --gid users bob")
 	c.reconfigure(c.Agent, "gpu1, kind: simulated, labels: {", "gpu1, kind: simulated, run_as: submitter, labels: {account: own, ")
 	c.reconfigure(c.Agent, "gpu2, kind: simulated, labels: {", "gpu2, kind: simulated, run_as: team, labels: {account: team, ")
 	c.awaitAccounts("per-user,shared,submitter")
@@ -21,7 +21,8 @@ func TestAJobHasItsSubmittersUmaskOnlyInTheirOwnAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	// ssh finds its configuration by /etc/passwd.
-	ann.must(`mkdir bin; printf '#!/bin/sh\nexec ` + ssh + ` -F /dev/null "$@"' >bin/ssh; chmod +x bin/ssh`)
+	wrapSSH := `mkdir bin; printf '#!/bin/sh\nexec ` + ssh + ` -F /dev/null "$@"' >bin/ssh; chmod +x bin/ssh`
+	ann.must(wrapSSH)
 	agents := c.onHost(c.Agent, "umask")
 
 	// The second rc ssh finds the SSH server that the first one has started.
@@ -36,6 +37,14 @@ func TestAJobHasItsSubmittersUmaskOnlyInTheirOwnAccount(t *testing.T) {
 		ann.wants("device="+device+alone, want.with077+" "+want.with002)
 		ann.wants("device="+device+inHold, want.with077+" "+want.with077+" "+want.with002+" "+want.with002)
 	}
+
+	// Bob's group is private only on his laptop, and on the host it has all users.
+	bob := c.colleague("bob")
+	bob.must(wrapSSH)
+	bob.wants("device=box:gpu1"+alone, "0077 0022")
+	bob.wants("device=box:gpu1"+inHold, "0077 0077 0022 0022")
+	bob.wants("cd /; umask 002; rc srun --gpus 1 --constraint account=own sh -c umask </dev/null", "0022")
+	ann.wants("umask 000; rc run -n -d box:gpu1 -- sh -c umask", "0002")
 
 	const write = `sh -c 'touch new; stat -c %a new'`
 	ann.wants("mkdir project; cd project; touch code; umask 077; rc run -n -d box:gpu1 --sync . --mirror -- "+write, "600")

@@ -15,7 +15,7 @@ func TestEachFieldOfASpecIsSentChangedOrWithheld(t *testing.T) {
 		"NoWait", "Hold", "SessionS", "StartWithinMS", "SessionQueue", "ClientCwd", "ClientVenv", "Count", "Hosts", "Of", "Files",
 		"Image", "Mounts", "Entrypoint", "NoEntrypoint", "Pull", "Notify", "Bundle", "Name", "NoGPU", "MemoryBytes", "CPUs",
 		"Requeue", "Preemptible", "KeepS", "Results", "NoResults", "From", "FromPaths", "Resume", "ResumeSaved", "Secrets", "Serves", "Merge",
-		"Setup", "Rebuild", "Mirror", "Screen", "VolumeSubdir", "Volumes", "Umask", "VRAMBytes",
+		"Setup", "Rebuild", "Mirror", "Screen", "VolumeSubdir", "Volumes", "Umask", "PrivateGroup", "VRAMBytes",
 	}
 	changed := map[string]any{
 		"Command": []string{"train", "0.1"},

@@ -97,7 +97,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[model.JobSpec](): `Kind Pinned Selector Command Cwd Submitter ClientKey Priority MaxRuntimeS IdleTimeoutS Stdio Note NoWait
 		Hold SessionS StartWithinMS SessionQueue ClientCwd ClientVenv Count Hosts Retries Of Files Image Mounts
 		Entrypoint NoEntrypoint Pull Notify Bundle After Name NoGPU MemoryBytes VRAMBytes CPUs Requeue Preemptible KeepS
-		NoResults From Resume ResumeSaved Secrets Serves Merge Screen Rebuild VolumeSubdir Umask`,
+		NoResults From Resume ResumeSaved Secrets Serves Merge Screen Rebuild VolumeSubdir Umask PrivateGroup`,
 	reflect.TypeFor[model.KV]():           "Key Value",
 	reflect.TypeFor[model.MissingPath]():  "Index",
 	reflect.TypeFor[model.MissingPaths](): "First More",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -52,7 +53,8 @@ func (f *Files) Claims(ctx context.Context, host string, conf config.Config) boo
 func SendPlace(o client.SubmitOptions) []string {
 	_, _ = os.Setenv(model.SSHCwdEnv, o.ClientCwd), os.Setenv(model.SSHVenvEnv, o.ClientVenv) // paths are valid values
 	_ = os.Setenv(model.SSHUmaskEnv, string(config.Umask))
-	return []string{"-o", "SendEnv=" + model.SSHCwdEnv + " " + model.SSHVenvEnv + " " + model.SSHUmaskEnv}
+	_ = os.Setenv(model.SSHPrivateGroupEnv, strconv.FormatBool(config.PrivateGroup()))
+	return []string{"-o", "SendEnv=" + model.SSHCwdEnv + " " + model.SSHVenvEnv + " " + model.SSHUmaskEnv + " " + model.SSHPrivateGroupEnv}
 }
 
 // knows reports whether a host had an SSH server of rc.

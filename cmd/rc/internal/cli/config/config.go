@@ -109,7 +109,7 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 
 // WithDefaults adds the options that apply to every client of the command.
 func (conf Config) WithDefaults(o client.Options) client.Options {
-	o.Umask = Umask
+	o.Umask, o.PrivateGroup = Umask, PrivateGroup()
 	if o.Clock == nil {
 		o.Clock = conf.Clock
 	}

@@ -6,3 +6,6 @@ import "rcd/model"
 
 // Umask is empty, because this system has none.
 var Umask model.Umask
+
+// PrivateGroup is false, because it only qualifies Umask.
+func PrivateGroup() bool { return false }

@@ -62,7 +62,8 @@ func (c *Process) RunScript(ctx context.Context) error {
 	}
 	jaxalloc.FollowScripts(env, []string{"sh", "-c", script.WithoutComments(string(b.Script))}, ".", filepath.Clean)
 	if b.Umask != nil && host["USER"] == b.User { // with the mask 077, another account would hide the output
-		syscall.Umask(*b.Umask)
+		const sharedWrite = 0o022 // the host decides these bits; see model.Umask.InAccount
+		syscall.Umask(*b.Umask | syscall.Umask(0o077)&sharedWrite)
 	}
 	if b.Terminal {
 		return c.becomeTerminalTask(b, env)
