@@ -39,7 +39,7 @@ var layers = map[string]int{
 	"cmd/rc/internal/cli/table":     5,
 	"cmd/rc/internal/cli/term":      4,
 
-	"cmd/rc/internal/local/checkpoint":   0,
+	"cmd/rc/internal/local/checkpoint":   1,
 	"cmd/rc/internal/local/envfile":      1,
 	"cmd/rc/internal/local/fetchplan":    5,
 	"cmd/rc/internal/local/ledger":       7,
@@ -147,6 +147,7 @@ var layers = map[string]int{
 	"internal/files/bundle/resultlist": 3,
 	"internal/files/bundle/store":      3,
 	"internal/files/bundle/unpack":     3,
+	"internal/files/checkpoint":        0,
 	"internal/files/edits":             2,
 	"internal/files/filename":          0,
 	"internal/files/gitdir":            0,
