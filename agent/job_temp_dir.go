@@ -359,13 +359,13 @@ func (a *agent) awaitNoJob(matches func(*job) bool) bool {
 	}
 }
 
-// removeTempDir tries to remove a directory until it succeeds or the agent stops, which does not wait
-// for a file system that hangs. The next agent then continues.
+// removeTempDir tries to remove a directory, except for its models, until it succeeds or the agent
+// stops, which does not wait for a file system that hangs. The next agent then continues.
 func (a *agent) removeTempDir(d tempdir.Dir, u *proc.User) {
 	for {
 		_, err := a.checkTempMount(a.ctx, filepath.Dir(d.Path), u)
 		if err == nil {
-			err = proc.Respond(d.Path, math.MaxInt64, a.ctx.Done(), func() error { return a.tempDirs.Remove(a.ctx, d, u) })
+			err = proc.Respond(d.Path, math.MaxInt64, a.ctx.Done(), func() error { return a.tempDirs.Clean(a.ctx, d, u) })
 		}
 		if err == nil || a.ctx.Err() != nil {
 			return
@@ -386,7 +386,7 @@ func drainTempDirs(ctx context.Context, dataDir string, log *slog.Logger) (remov
 	_ = store.Load(filepath.Join(dataDir, tempRecordsDir)) // killJobs reports a directory that it cannot read
 	return func() {
 		for _, d := range store.All() {
-			err := proc.Respond(d.Path, diskTimeout, ctx.Done(), func() error { return store.Remove(ctx, d, nil) })
+			err := proc.Respond(d.Path, diskTimeout, ctx.Done(), func() error { return store.Clean(ctx, d, nil) })
 			if err != nil && log != nil {
 				log.Warn("failed to remove the temporary directory of a job", "job", d.Job, "dir", d.Path, "err", err)
 			}

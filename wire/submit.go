@@ -262,3 +262,7 @@ func pinned(text string) string {
 	slices.Sort(ids)
 	return strings.Join(slices.Compact(ids), ",")
 }
+
+// HeaderPrivateGroup, if 1, sets model.JobSpec.PrivateGroup. It accompanies HeaderUmask, and has no
+// effect below feature level 12.
+const HeaderPrivateGroup = "Rc-Private-Group"

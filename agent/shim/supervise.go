@@ -205,6 +205,7 @@ func (s *supervisor) supervise(started func()) Result {
 		s.log.Error("failed to store the last output", "err", err)
 	}
 	finishMount(writer)
+	s.reportTempModels(writer)
 	s.adviseOnContainer(writer, result)
 	s.writeLastLine(result)
 	if err := closeOutput(s.dir, writer); err != nil {
@@ -377,6 +378,7 @@ func (s *supervisor) hold(writer *spool.Writer, started func()) Result {
 		}
 	}
 	s.board.change(func(st *Status) { st.Killing = kill })
+	s.reportTempModels(writer)
 	if err := writer.Close(); err != nil {
 		s.log.Error("failed to close the spool", "err", err)
 	}

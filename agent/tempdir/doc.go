@@ -1,4 +1,5 @@
-// Package tempdir gives each lease a private temporary directory, and removes it afterward:
+// Package tempdir gives each lease a private temporary directory, and removes it afterward,
+// except for models (kept.go):
 //
 //	PARENT/rc-ID         belongs to the account of the lease's jobs, with mode 700
 //	PARENT/rc-ID/tmp     TMPDIR; if a job deletes it, no other user can take its place

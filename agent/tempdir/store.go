@@ -83,7 +83,7 @@ func (s *Store) add(d Dir) {
 	s.dirs = append(s.dirs, d)
 }
 
-// Withdraw reserves a directory for the caller, who must Remove it. It returns false if another
+// Withdraw reserves a directory for the caller, who must Clean it. It returns false if another
 // caller was first, or if another lease has taken the directory over.
 func (s *Store) Withdraw(d Dir) bool {
 	s.mu.Lock()
@@ -154,16 +154,18 @@ func (s *Store) TakeOver(failed uint64, hold model.JobRef, u *proc.User) (Dir, b
 // Remove deletes a directory and then its record. u is its account, or nil if that is unknown. It
 // deletes only what the account can, because a job may have moved another user's directory into it.
 func (s *Store) Remove(ctx context.Context, d Dir, u *proc.User) error {
+	if err := d.account(u).Do(func() error { return volumedir.RemoveTree(ctx, d.Path, d.UID) }); err != nil {
+		return err
+	}
+	return ignoreMissing(os.Remove(s.recordOf(d)))
+}
+
+// account returns u, or looks up the directory's account if u is nil.
+func (d Dir) account(u *proc.User) *proc.User {
 	if u == nil && d.UID != uidOf(nil) {
-		u = proc.LookUpUser(d.UID) // it may need its groups to access a parent
+		return proc.LookUpUser(d.UID) // it may need its groups to access a parent
 	}
-	if err := u.Do(func() error { return volumedir.RemoveTree(ctx, d.Path, d.UID) }); err != nil {
-		return err
-	}
-	if err := os.Remove(s.recordOf(d)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return u
 }
 
 func uidOf(u *proc.User) uint32 {

@@ -107,3 +107,14 @@ func TestTheTasksOfAScriptShareItsTemporaryDirectoryOnEachHost(t *testing.T) {
 	j.want("the value of --export", j.file(""), scratch+"\n"+scratch+"\n")
 	c.awaitNoTempDirs("/tmp", c.Agent, far)
 }
+
+func TestOnlyItsOwnerCanDownloadAModelFromTMPDIR(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true")
+	c.awaitAccounts("per-user")
+	ann, bob := c.colleague("ann"), c.colleague("bob")
+	download := ann.says(0, `rc run -n -d box:gpu0 -- sh -c 'umask 000; echo weights >$TMPDIR/model.pt'`, `to download it: (.*)`)
+	bob.must("rc wait $(rc hold box:gpu0 --ttl 1h --reason busy --detach) --for scheduled")
+	bob.fails(download, "denied")
+	ann.wants(download+"; cat j-*-models/model.pt", "weights")
+}

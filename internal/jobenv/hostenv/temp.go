@@ -3,7 +3,11 @@ package hostenv
 import (
 	"path"
 	"strings"
+	"time"
 )
+
+// KeepModels is how long a model stays in the TMPDIR of an ended lease, as input files do.
+const KeepModels = 7 * 24 * time.Hour
 
 // The variables with which sbatch and srun describe the temporary directory of a job to its hosts.
 // An agent of an earlier release ignores them.

@@ -40,6 +40,7 @@ func TestToolsRefuseATokenThatOtherUsersCouldRead(t *testing.T) {
 	ctx, quiet := t.Context(), func(string) {}
 	check("rc mcp --secret HF_TOKEN")(Call(ctx, tools, tools.Run, RunArgs{Command: "train " + token, MaxRuntime: "1h"}, quiet))
 	check("rc mcp --secret HF_TOKEN")(Call(ctx, tools, tools.Again, AgainArgs{Job: "j-1", Command: "train " + token}, quiet))
+	check("SECRET_URL in env")(Call(ctx, tools, tools.Run, RunArgs{Command: "tune mysql://ann:pw@db", MaxRuntime: "1h"}, quiet))
 	check("the name contains")(Call(ctx, tools, tools.Run, RunArgs{Command: "train", Name: token, MaxRuntime: "1h"}, quiet))
 	check("each contains")(Call(ctx, tools, tools.Run, RunArgs{Command: "train {key}", ArrayArgs: ArrayArgs{Each: []string{"key=a," + token}}, MaxRuntime: "1h"}, quiet))
 	check("the reason contains")(Call(ctx, tools, tools.Hold, HoldArgs{TTL: "1h", Reason: token}, quiet))
