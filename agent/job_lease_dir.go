@@ -25,6 +25,7 @@ import (
 //	/tmp/rc-ID        belongs to the agent, so that the user cannot redirect its writes
 //	/tmp/rc-ID/run    belongs to the user of the jobs: the sockets of tmux and screen
 //	/tmp/rc-ID/jobs   how to find the processes of the lease, for rcd forward and rcd sshd
+//	/tmp/rc-ID/tmp    a link to TMPDIR, if that is too long for Ray
 //
 // With their default sockets, tmux and screen would join a server that another lease of the same user has
 // started. Their commands would get the devices of that lease, and end with it.
@@ -104,6 +105,21 @@ func makeRunDir(dir string, u *proc.User) error {
 	}
 	if err == nil && u != nil {
 		err = root.Lchown("run", int(u.UID), int(u.GID))
+	}
+	return errors.Join(err, root.Close())
+}
+
+// tempLink is the name of the link to TMPDIR in the directory of a lease.
+const tempLink = "tmp"
+
+// linkTempDir creates that link, unless an earlier job of the lease has.
+func linkTempDir(dir, temp string) error {
+	root, err := openLeaseDir(dir)
+	if err != nil {
+		return err
+	}
+	if err = root.Symlink(temp, tempLink); errors.Is(err, fs.ErrExist) {
+		err = nil
 	}
 	return errors.Join(err, root.Close())
 }

@@ -39,6 +39,9 @@ const (
 	handOverTime = time.Minute
 	// removalRetry is the pause after a failed removal, which usually needs a repair of the host.
 	removalRetry = 10 * time.Minute
+	// maxRayTempBytes leaves room in the 107 bytes of a socket's path for what Ray adds:
+	// /ray/session_DATE_TIME_MICROSECONDS_PID/sockets/plasma_store.
+	maxRayTempBytes = 107 - 68
 	// memoryTempDir is the last resort for a parent, because its files use memory.
 	memoryTempDir = "/dev/shm"
 )
@@ -101,7 +104,37 @@ func (a *agent) enterTempDir(j *job, spec *shim.Spec, ordered *wire.StartJob, as
 		place = tempdir.Place{}
 	}
 	setTempVariables(spec, place, ownTemp)
+	a.shortenTempForRay(j, spec)
 	return nil
+}
+
+// shortenTempForRay sets RAY_TMPDIR if rc's TMPDIR is too long for Ray, unless the submitter or the
+// host has set it. It is a link to TMPDIR, because Ray also spills large objects there. A container
+// cannot see the link, but has a /tmp of its own.
+func (a *agent) shortenTempForRay(j *job, spec *shim.Spec) {
+	defaults := hostenv.In(spec.Env)
+	dir, err := a.leaseDir(j)
+	short := filepath.Join(dir, tempLink)
+	if defaults.Has(hostenv.RayTempEnv, short) && spec.Env[hostenv.RayTempEnv] == short { // of the job that this one runs inside
+		delete(spec.Env, hostenv.RayTempEnv)
+		delete(defaults, hostenv.RayTempEnv)
+		defaults.Record(spec.Env)
+	}
+	temp := spec.Env[tempDirEnv]
+	if _, chosen := spec.Env[hostenv.RayTempEnv]; chosen || len(temp) <= maxRayTempBytes || !defaults.Has(tempDirEnv, temp) {
+		return
+	}
+	if spec.Image != "" {
+		short = "/tmp"
+	} else if err == nil {
+		err = linkTempDir(dir, temp)
+	}
+	if err != nil {
+		a.log.Warn("failed to create a short path to the temporary directory of a job; Ray cannot start", "job", j.job, "err", err)
+		return
+	}
+	spec.Env[hostenv.RayTempEnv], defaults[hostenv.RayTempEnv] = short, short
+	defaults.Record(spec.Env)
 }
 
 // awaitPlace is d.Enter, unless its file system hangs.

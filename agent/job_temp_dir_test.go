@@ -299,3 +299,21 @@ func TestAJobIsToldWhyItsDirectoryIsOnAnotherDisk(t *testing.T) {
 		t.Errorf("got %q, want one warning with the error of /tmp", got)
 	}
 }
+
+func TestRaysSocketsFitInALongTMPDIR(t *testing.T) {
+	t.Parallel()
+	c := newControl(t)
+	startAgent(t, testConfig(dataDir(t), c))
+	long := map[string]string{hostenv.TempParentEnv: filepath.Join(shortDir(t), "scratch-of-the-host")}
+	inLong := func(s *wire.StartJob) { s.Env = maps.Clone(long) }
+	short := c.printed(t, 1, inLong, `touch "$TMPDIR/file"; [ -e "$RAY_TMPDIR/file" ] && echo "$RAY_TMPDIR"`)
+	const socket = "/ray/session_2027-01-10_09-36-44_566210_4194304/sockets/plasma_store"
+	if short == "" || len(short+socket) > 107 {
+		t.Fatalf("RAY_TMPDIR is %q, want a short path to TMPDIR", short)
+	}
+	awaitRemoval(t, short)
+	long[hostenv.RayTempEnv] = "/own"
+	if got := c.printed(t, 2, inLong, `echo "$RAY_TMPDIR"`); got != "/own" {
+		t.Errorf("got %q, want the submitter's value", got)
+	}
+}

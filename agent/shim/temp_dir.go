@@ -60,12 +60,14 @@ func lockTempDir(dir string) (unlock func()) {
 	return func() { _ = (<-locked).Close() }
 }
 
+func isRayDefault(name, value string) bool { return name == hostenv.RayTempEnv && value == "/tmp" }
+
 // preferCachesOfImage drops the agent's variable for a cache if the image sets its own, which may
-// contain compiled code.
+// contain compiled code. It does the same for RAY_TMPDIR.
 func preferCachesOfImage(env map[string]string, image container.Image) {
 	defaults := hostenv.In(env)
 	for _, entry := range image.Env {
-		if name, _, _ := strings.Cut(entry, "="); hostenv.CacheDirOf(defaults[name]) != "" {
+		if name, _, _ := strings.Cut(entry, "="); hostenv.CacheDirOf(defaults[name]) != "" || isRayDefault(name, defaults[name]) {
 			delete(env, name)
 			delete(defaults, name)
 			defaults.Record(env)

@@ -9,6 +9,9 @@ import (
 // KeepModels is how long a model stays in the TMPDIR of an ended lease, as input files do.
 const KeepModels = 7 * 24 * time.Hour
 
+// RayTempEnv replaces TMPDIR for Ray.
+const RayTempEnv = "RAY_TMPDIR"
+
 // The variables with which sbatch and srun describe the temporary directory of a job to its hosts.
 // An agent of an earlier release ignores them.
 const (
