@@ -1,14 +1,11 @@
 package agent
 
 import (
-	"context"
 	"math"
 	"path/filepath"
 	"time"
 
 	"rcd/agent/proc"
-	"rcd/agent/tempdir"
-	"rcd/agent/workdir"
 	"rcd/internal/clock"
 	"rcd/internal/disk/room"
 	"rcd/internal/jobenv/hostenv"
@@ -27,34 +24,22 @@ func (a *agent) watchKeptModels() {
 	}
 }
 
-// expireKeptModels makes one pass, and offers the remaining directories to a.files. A model may be
-// the only copy, so it stays while evicting replaceable files is enough. It goes as soon as the disk
-// would pause users.
+// expireKeptModels makes one pass. A model may be the only copy, so it stays while evicting
+// replaceable files is enough. It goes as soon as the disk would pause users.
 func (a *agent) expireKeptModels(now time.Time, stat func(string) (room.Disk, error), failed map[string]time.Time) {
-	spare := map[uint64][]workdir.SpareDir{}
 	for _, k := range a.tempDirs.AllKept() {
 		disk, err := stat(filepath.Dir(k.Path))
 		isShort := err == nil && disk.IsLow() && !a.files.Copes(disk.Device)
-		switch {
-		case !isShort && now.Sub(k.Since) < hostenv.KeepModels:
-			remove := func(ctx context.Context) error { return a.removeKeptModels(ctx, k) }
-			spare[disk.Device] = append(spare[disk.Device], workdir.SpareDir{Path: k.Path, Remove: remove})
-		case now.Sub(failed[k.Path]) > removalRetry && a.removeKeptModels(a.ctx, k) != nil:
+		isDue := isShort || now.Sub(k.Since) >= hostenv.KeepModels
+		if !isDue || now.Sub(failed[k.Path]) < removalRetry {
+			continue
+		}
+		if _, err = a.checkTempMount(a.ctx, filepath.Dir(k.Path), nil); err == nil {
+			err = a.tempDirs.RemoveKept(a.ctx, k)
+		}
+		if err != nil {
 			failed[k.Path] = now
+			a.log.Warn("failed to delete the models that a job left in TMPDIR; trying again later", "job", k.Job, "dir", k.Path, "err", err)
 		}
 	}
-	a.files.SetSpare(spare)
-}
-
-func (a *agent) removeKeptModels(ctx context.Context, k tempdir.Kept) error {
-	_, err := a.checkTempMount(ctx, filepath.Dir(k.Path), nil)
-	if err == nil {
-		err = a.tempDirs.RemoveKept(ctx, k)
-	}
-	if err != nil {
-		a.log.Warn("failed to delete the models that a job left in TMPDIR; trying again later", "job", k.Job, "dir", k.Path, "err", err)
-		return err
-	}
-	a.log.Info("deleted the models that a job left in TMPDIR", "job", k.Job, "dir", k.Path)
-	return nil
 }

@@ -92,7 +92,6 @@ type Dirs struct {
 
 	watches  map[uint64]watch // by device; accessed only by Relieve
 	released atomic.Int64     // when a directory may last have become evictable, in Unix nanoseconds
-	spare    atomic.Pointer[map[uint64][]SpareDir]
 	low      atomic.Pointer[wire.LowDisk]
 	short    atomic.Pointer[map[uint64]bool] // each disk's watch.short, by device number; read by Copes
 	sizes    map[string]cachedSize           // by directory; accessed only by Usage

@@ -187,7 +187,6 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space) error
 	if len(r.settling) > 0 && r.short(minimum) && r.helps(ctx, slices.Concat(r.settling, r.finished), r.lack(minimum)) {
 		return errSettling
 	}
-	r.freeSpare(ctx, minimum)
 	r.lack(minimum)
 	return cmp.Or(ctx.Err(), r.disk.Check(need))
 }
