@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"os"
@@ -72,6 +73,12 @@ func entries(env map[string]string) []string {
 		out = append(out, name+"="+env[name])
 	}
 	return out
+}
+
+// jobPath returns the PATH of a job that sets none, apart from directories that depend on its account.
+func (a *agent) jobPath() string {
+	path := cmp.Or(os.Getenv("PATH"), defaultPath)
+	return cmp.Or(a.settings().JobEnv(config.Account{}, path)["PATH"], path)
 }
 
 // baseEnvironment returns the variables that do not depend on the submitter. Of the agent's own

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"rcd/internal/testing/await"
@@ -21,7 +22,9 @@ func TestRegistrationKeepsStoredLabelsWhileNoneAreKnown(t *testing.T) {
 	d := a.Hello().Devices[1]
 	var keys []string
 	for _, l := range d.Detected {
-		keys = append(keys, l.Key)
+		if !strings.HasPrefix(l.Key, "python3.") { // these depend on the machine
+			keys = append(keys, l.Key)
+		}
 	}
 	if want := []string{"arch", "cpus", "disk_free_bytes", "host", "kernel", "mem_free", "mem_total", "mem_total_bytes", "os", "rcd_account", "shares"}; d.KeepDetected || !slices.Equal(keys, want) {
 		t.Errorf("then: %+v", d)

@@ -80,6 +80,9 @@ const (
 	// "cpu+memory+pids". It is SharesNone if the host enforces no such limits.
 	SharesLabel = "shares"
 	SharesNone  = "none"
+	// PythonLabelPrefix and a minor version, as in python3.12, form the label of a host whose jobs have
+	// that Python in their PATH. The value is "true".
+	PythonLabelPrefix = "python"
 )
 
 // Full reports whether processes outside rc leave too little GPU memory for the next job. It
