@@ -212,7 +212,9 @@ func (w *builder) run(program string, args ...string) error {
 // runCommand is run with further environment variables.
 func (w *builder) runCommand(cmd *exec.Cmd, env ...string) error {
 	cmd.Dir, cmd.WaitDelay = filepath.Join(w.dir, projectDir), backgroundWait
-	cmd.Stdout, cmd.Stderr = w.output, w.output
+	output := newBrief(w.output)
+	defer output.close()
+	cmd.Stdout, cmd.Stderr = output, output
 	defaults := append(w.cache.variables(), compileVariables()...)
 	// These would ask on the terminal of an interactive job, while other jobs wait for the build.
 	defaults = append(defaults, "GIT_TERMINAL_PROMPT=0", "SSH_ASKPASS_REQUIRE=force")

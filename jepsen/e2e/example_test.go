@@ -80,7 +80,7 @@ func TestTheExampleContinuesExactlyAndItsJobReturnsAPlot(t *testing.T) {
 			run = append(run, "--env", variable)
 		}
 	}
-	out := d.rc(0, "already satisfied: torch", append(run, "python", "train.py", "--steps", steps)...)
+	out := d.rc(0, "built the environment", append(run, "python", "train.py", "--steps", steps)...)
 	if !regexp.MustCompile(`accuracy (0\.9|1\.0)\d+$`).MatchString(out) {
 		t.Errorf("the job has printed %q, want an accuracy above 0.9 at the end", out)
 	}
