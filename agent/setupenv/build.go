@@ -193,7 +193,7 @@ func (w *builder) populate(env string) error {
 		w.warnOfUV()
 		start := w.recent.total
 		if err := w.runSetup(env, constraints); err != nil {
-			return w.explainConflict(err, constraints, w.recent.since(start))
+			return w.explainConflict(err, env, constraints, outcome, w.recent.since(start))
 		}
 	}
 	if w.local.sum == "" {
@@ -201,7 +201,7 @@ func (w *builder) populate(env string) error {
 	}
 	installed := installedIn(env)
 	w.record.Local = w.local.record(outcome, installed, os.Getenv(jobIDEnv))
-	return w.checkInstalled(installed, constraints)
+	return cmp.Or(w.checkInstalled(env, installed, constraints), w.checkVersions(env, installed))
 }
 
 // run runs a command of the set-up. It gets no input, which belongs to the program.

@@ -34,13 +34,17 @@ var fakeIndex = [][3]string{{"numpy", "2"}, {"numpy", "1"}, {"six", "2"}, {"six"
 const fakeSource = "progressbar"
 
 // fakeInstaller installs everything or nothing, like uv. Each package is a file in $RC_ENV/has with
-// its version. $FAKE_ERROR makes it fail when it runs as uv. PyTorch is built for CUDA 13, except with
+// its version. $FAKE_ERROR makes it fail as uv pip, and $FAKE_VENV_ERROR as uv venv.
+// PyTorch is built for CUDA 13, except with
 // --torch-backend, for which $FAKE_TORCH can be another value of torch.version.cuda, or "offline".
 func fakeInstaller(args []string) error {
 	if text := os.Getenv("FAKE_ERROR"); text != "" && args[0] == "pip" {
 		if text == "signal" {
 			return syscall.Kill(os.Getpid(), syscall.SIGKILL)
 		}
+		return errors.New(text)
+	}
+	if text := os.Getenv("FAKE_VENV_ERROR"); text != "" && args[0] == "venv" {
 		return errors.New(text)
 	}
 	env := os.Getenv("RC_ENV")

@@ -16,7 +16,7 @@ import (
 
 // rulesVersion is part of a list's hash. Raise it if environments that an earlier release built from
 // the same list would fail today's checks.
-const rulesVersion = "2"
+const rulesVersion = "3"
 
 // localPackages is the list in a job's upload.
 type localPackages struct {
@@ -60,11 +60,17 @@ func (j *job) readLocalPackages() (localPackages, error) {
 		switch {
 		case slices.Contains(own, p):
 			return packagelist.Accepts(j.Text, p.Name)
-		case p.Role == packagelist.Dependency, p.Role == packagelist.Kept, p.Role == packagelist.Compared, p.Role == packagelist.Conda:
-			return j.Image != ""
+		case p.Role == packagelist.TopLevel, p.Role == packagelist.Editable:
+			return isProvided
 		}
-		return isProvided
+		return j.Image != ""
 	})
+	accepted := packagelist.AcceptedVersions(j.Text)
+	for i, p := range local.list {
+		if p.Role == packagelist.Kept && accepted.Has(p.Name) && !slices.Contains(own, p) {
+			local.list[i].Role = packagelist.Checked // a constraint would exclude the accepted version
+		}
+	}
 	return local, nil
 }
 
@@ -86,11 +92,11 @@ func (l localPackages) editables() string {
 	return strings.Join(all, " ")
 }
 
-// ownCopies is like editables, for the Own packages.
+// ownCopies is like editables, for the Own packages and Edited files.
 func (l localPackages) ownCopies() string {
 	var all []string
-	for _, p := range l.withRole(packagelist.Own) {
-		all = append(all, p.Pin()+" "+p.Commit)
+	for _, p := range l.withRole(packagelist.Own, packagelist.Edited) {
+		all = append(all, p.Pin()+" "+p.Commit+p.Sum)
 	}
 	return strings.Join(all, " ")
 }
@@ -138,7 +144,7 @@ func (l localPackages) record(outcome localOutcome, installed map[string]distrib
 		r.TopLevel = append(r.TopLevel, p.Name)
 	}
 	notice := func(format string, args ...any) { r.Notices = append(r.Notices, fmt.Sprintf(format, args...)) }
-	var missing, different []string
+	var missing []string
 	for _, p := range slices.Concat(l.withRole(packagelist.Editable, packagelist.TopLevel), l.withRole(packagelist.Dependency)) {
 		has, present := installed[p.Name]
 		if present && has.matches(p) {
@@ -150,20 +156,10 @@ func (l localPackages) record(outcome localOutcome, installed map[string]distrib
 		}
 		r.Provisional = r.Provisional || why.temporary
 		switch {
-		case p.Role == packagelist.Editable && present: // see checkInstalled
+		case present: // see checkInstalled and checkVersions
 		case outcome.skipped != nil: // one notice below covers all packages
-		case present:
-			different = append(different, fmt.Sprintf("%s %s (local %s)", p.Name, has.version, p.Version))
 		default:
 			missing = append(missing, fmt.Sprintf("%s (%s)", p.Name, cmp.Or(why.reason, "removed by setup")))
-		}
-	}
-	for _, p := range l.withRole(packagelist.Compared, packagelist.Own) {
-		switch has := installed[p.Name]; {
-		case has.isOtherCommit(p):
-			notice("setup pins commit %.12s of %s, but yours is %.12s", has.commit, p.Name, p.Commit)
-		case has.isOtherRelease(p):
-			different = append(different, fmt.Sprintf("%s %s (local %s)", p.Name, has.version, p.Version))
 		}
 	}
 	if why := outcome.skipped; why != nil {
@@ -176,9 +172,6 @@ func (l localPackages) record(outcome localOutcome, installed map[string]distrib
 	}
 	if missing != nil {
 		notice("warning: local packages not installed: %s; see: rc logs %s", someOf(missing), job)
-	}
-	if different != nil {
-		notice("versions differ from your local packages: %s", someOf(different))
 	}
 	return r
 }

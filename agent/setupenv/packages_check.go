@@ -92,10 +92,10 @@ func (w *builder) runSetup(env string, constraints packagelist.List) error {
 }
 
 // checkInstalled returns a failure if the job would get a published package in place of the
-// submitter's own copy, or a version that violates the constraints.
-func (w *builder) checkInstalled(installed map[string]distribution, constraints packagelist.List) error {
+// submitter's own copy, or a package without the submitter's edits.
+func (w *builder) checkInstalled(env string, installed map[string]distribution, constraints packagelist.List) error {
 	own := w.local.own(w.Text)
-	var published []string
+	published := w.local.missingEdits(env, installed)
 	for _, p := range own {
 		has, present := installed[p.Name]
 		switch {
@@ -117,31 +117,31 @@ func (w *builder) checkInstalled(installed map[string]distribution, constraints 
 	if published != nil {
 		return &failure{exitWrongPackage, strings.Join(published, "\nrc: ")}
 	}
-	var different, wanted []string
-	for _, p := range w.local.unmet(installed) {
-		has, present := installed[p.Name]
-		// A new virtual environment can have these before any constraint applies.
-		isSeeded := (p.Name == "packaging" || p.Name == "setuptools") && !w.replacesEnvironment()
-		if present && constraints.Has(p.Name) && !own.Has(p.Name) && !isSeeded {
-			different = append(different, fmt.Sprintf("%s (it got %s)", p.Pin(), has.version))
-			wanted = append(wanted, p.Pin())
-		}
-	}
-	if different != nil && w.replacesEnvironment() { // locally, pip has replaced conda's packages
-		return &failure{exitWrongPackage, packagelist.NotLocalVersion + someOf(different) + ", because conda ignores pip's versions\n" +
-			"rc:   Add this line at the end of setup:\nrc:   pip install " + strings.Join(wanted, " ")}
-	}
-	if different != nil {
-		return &failure{exitWrongPackage, packagelist.NotLocalVersion + someOf(different) + ", because setup bypassed rc's constraints\n" +
-			`rc:   If it sets PIP_CONSTRAINT or UV_CONSTRAINT, keep rc's value: PIP_CONSTRAINT="$PIP_CONSTRAINT FILE"` + "\n" +
-			"rc:   To use another version of a public package, pin it in setup or its requirements."}
-	}
 	return nil
+}
+
+// missingEdits returns a message for each installed package that lacks an Edited file.
+func (l localPackages) missingEdits(env string, installed map[string]distribution) (messages []string) {
+	var reported packagelist.List
+	for _, p := range l.withRole(packagelist.Edited) {
+		hasEdit := func(site string) bool {
+			text, err := os.ReadFile(filepath.Join(site, p.Path))
+			return err == nil && sumOf(text) == p.Sum
+		}
+		if _, present := installed[p.Name]; !present || reported.Has(p.Name) || slices.ContainsFunc(sitePackages(env), hasEdit) {
+			continue
+		}
+		reported = append(reported, p)
+		messages = append(messages, fmt.Sprintf("%s%s, so the job's %q would differ from yours\n"+
+			"rc:   Make the same edit in setup, or accept the unedited package with this line in setup: %s %[2]s",
+			packagelist.NotEdited, p.Name, p.Path, packagelist.AcceptPrefix))
+	}
+	return messages
 }
 
 // explainConflict adds a message to the failure of a setup, if the installer's report at the end of
 // output names some of the constraints.
-func (w *builder) explainConflict(err error, constraints packagelist.List, output []byte) error {
+func (w *builder) explainConflict(err error, env string, constraints packagelist.List, outcome localOutcome, output []byte) error {
 	f, failed := errors.AsType[*failure](err)
 	if message := w.local.explainCondaConflict(output); failed && !isSignal(err) && message != "" {
 		return &failure{f.Code, message}
@@ -152,18 +152,19 @@ func (w *builder) explainConflict(err error, constraints packagelist.List, outpu
 		return err
 	}
 	words := strings.FieldsFunc(string(report[1]), func(r rune) bool { return strings.ContainsRune(" \t\r\n,()", r) })
-	var messages, versions []string
+	var messages []string
+	var versions packagelist.List
 	for _, p := range constraints {
 		switch {
 		case !slices.ContainsFunc(words, func(word string) bool { return strings.TrimSuffix(word, ".") == p.Pin() }):
 		case w.local.own(w.Text).Has(p.Name):
 			messages = append(messages, ownCopyMessage(p.Name, "requests that name from a package index"))
 		default:
-			versions = append(versions, p.Pin())
+			versions = append(versions, p)
 		}
 	}
 	if versions != nil {
-		messages = append(messages, versionMessage(versions))
+		messages = append(messages, w.unavailableMessage(env, versions, constraints, outcome))
 	}
 	return &failure{f.Code, strings.Join(messages, "\nrc: ")}
 }
@@ -173,12 +174,4 @@ func ownCopyMessage(name, instead string) string {
 		"rc:   Install your copy in setup, from its path, URL, repository or private index.\n"+
 		"rc:   If the published package is the same software, add this line to setup instead: %s %[2]s",
 		packagelist.NotOwnCopy, name, instead, packagelist.AcceptPrefix)
-}
-
-// versionMessage explains unavailable versions. It covers both private and public packages, because
-// installers do not record the index.
-func versionMessage(versions []string) string {
-	return packagelist.NotLocalVersion + someOf(versions) + ", which this host cannot install or another requirement excludes\n" +
-		"rc:   For a private package, give its index or source in setup.\n" +
-		"rc:   For a public package, pin another version in setup or its requirements."
 }

@@ -54,7 +54,7 @@ func TestABuildFailsRatherThanUseAnotherPackage(t *testing.T) {
 		"pip's clone":          {sixFromPipClone, "", withList("own six==1 directory\n"), notOwn + "one from a URL"},
 		"other commit":         {record("six.dist-info", "six", "1", "direct_url.json", onBranch), "", withList("own six==1 a1\n"), notOwn + "commit b2 instead of a1"},
 		"missing version":      {"pip install numpy", "", withList("install numpy==3\nkeep numpy==3\n"), notKept + "3,"},
-		"ignored constraint":   {"PIP_CONSTRAINT= pip install numpy", "", withList("keep numpy==1\n"), notKept + "1 (it got 2), because setup bypassed"},
+		"ignored constraint":   {"PIP_CONSTRAINT= pip install numpy", "", withList("keep numpy==1\n"), notKept + "1 (the job has 2)"},
 		"conda's version":      {`: rm -r "$RC_ENV"; ` + record("setuptools.dist-info", "setuptools", "84"), "", withList("keep setuptools==79\n"), "pip install setuptools==79\n"},
 		"failing setup":        {`[ ! -e "$RC_ENV/has/numpy" ] || ls absent`, "", withList("install numpy==1\n"), "absent"},
 	} {
@@ -85,12 +85,12 @@ func TestASetupMayInstallOwnCopiesAndLocalVersions(t *testing.T) {
 		"old pip":       {record("six.egg-info", "six", "1", "installed-files.txt", ""), "own six==1\n", "", "built"},
 		"directory":     {"pip install --editable lib/six", "own six==1 directory\n", "six=fork ", "built"},
 		"accepted URL":  {sixFromURL + " # published: six", "own six==1 directory\n", "", "built"},
-		"older build":   {record("six.dist-info", "six", "1+lab1"), "own six==1+lab2\n", "", "six 1+lab1 (local 1+lab2)"},
-		"compared":      {"pip install numpy", "compare numpy==1\n", "numpy=2 ", "numpy 2 (local 1)"},
+		"older build":   {record("six.dist-info", "six", "1+lab1"), "own six==1+lab2\n", "", "six==1+lab2 (the job has 1+lab1)"},
+		"upgraded":      {"pip install numpy", "check numpy==1 exempt\n", "numpy=2 ", "numpy==1 (the job has 2)"},
 		"upgrade":       {`read -r pin <"$PIP_CONSTRAINT"; [ "$pin" = numpy==1 ]`, "install numpy==1\nkeep numpy always\n", "numpy=1 ", "built"},
 		"conda's build": {record("torch.dist-info", "torch", "2.5.1.post303") + condaOwns("pytorch-2.5.1", "torch.dist-info"),
 			"keep torch==2.5.1\n", "", "built"},
-		"pinned commit": {record("six.dist-info", "six", "1", "direct_url.json", pinnedCommit), "own six==1 a1\n", "", "commit b2 of six, but yours is a1"},
+		"pinned commit": {record("six.dist-info", "six", "1", "direct_url.json", pinnedCommit), "own six==1 a1\n", "", "six at commit a1 (the job has b2)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newPythonHost(t)

@@ -79,6 +79,11 @@ func wasReinstalled(record string, manifest []byte) bool {
 	return !bytes.Contains(manifest, fmt.Appendf(nil, "%x", sha256.Sum256(read(filepath.Join(record, "RECORD"), &buffer))))
 }
 
+// HasFile reports whether conda installed a file with a hash as part of the package.
+func (c Package) HasFile(sum [sha256.Size]byte) bool {
+	return bytes.Contains(read(c.manifest, new(bytes.Buffer)), fmt.Appendf(nil, "%x", sum))
+}
+
 // read returns as much of a file as it can read, in buffer. It skips a pipe, which would block.
 func read(path string, buffer *bytes.Buffer) []byte {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {

@@ -28,9 +28,15 @@ const (
 	// Editable packages are installed from a directory of the upload.
 	Editable Role = "editable"
 	// Kept versions are constraints for the setup, unless the host has already installed them.
+	// The host also checks them afterward.
 	Kept Role = "keep"
-	// Compared versions only let the host report that the job has another version.
-	Compared Role = "compare"
+	// Checked versions are no constraints, but the build fails if it ends with another version.
+	Checked Role = "check"
+	// Runtime is the submitter's Python. Its version is a minor one, such as 3.12.
+	Runtime Role = "runtime"
+	// Edited lines describe the files that the submitter has changed in an installed package. The
+	// build fails if it has the package without those changes.
+	Edited Role = "edited"
 	// Own packages are from a path, URL or repository, or are private builds. The build fails if
 	// an index supplies a package of that name.
 	Own Role = "own"
@@ -39,26 +45,38 @@ const (
 	Conda Role = "conda"
 )
 
-var roles = []Role{TopLevel, Dependency, Editable, Kept, Compared, Own, Conda}
+var roles = []Role{TopLevel, Dependency, Editable, Kept, Checked, Runtime, Edited, Own, Conda}
 
-// The words that end a line for Package.FromDirectory and Package.Always.
+// The words that end a line for the fields of Package.
 const (
 	directoryWord = " directory"
 	alwaysWord    = " always"
+	exemptWord    = " exempt"
+	fixedWord     = " fixed"
+	minPythonWord = " python>=3."
 )
 
 // Package is one line of the file. A name can have several lines, with different roles.
 type Package struct {
 	Role    Role
 	Name    string // as returned by Normalize
-	Version string // "" leaves the choice to the installer; only Kept and Own allow a suffix such as +lab1
-	Path    string // of an Editable package, with slashes and relative to the top of the upload
-	Commit  string // of an Own package from a repository, or ""
+	Version string // "" leaves the choice to the installer; only Kept, Checked and Own allow a suffix such as +lab1
+	// Path has slashes. It is relative to the top of the upload for an Editable package, and to
+	// site-packages for an Edited file.
+	Path   string
+	Sum    string // the SHA-256 hash of an Edited file, in hexadecimal
+	Commit string // of an Own package from a repository, or ""
 	// FromDirectory is true for an Own package that the job must also install from a directory.
 	FromDirectory bool
 	// Always makes a Kept version a constraint even if the host has installed it, because the setup
 	// would upgrade it.
 	Always bool
+	// MinPython is the oldest minor version of Python 3 that a Kept version supports, or 0.
+	MinPython int
+	// Exempt allows another version than a Checked one, unless another Python may be the cause.
+	Exempt bool
+	// Fixed means that the setup gives a Checked package the same version with every Python.
+	Fixed bool
 }
 
 // List is the contents of the file.
@@ -100,12 +118,15 @@ func (p Package) Check() error {
 	if p.Role == Conda {
 		p.Name = strings.NewReplacer("_", "-", ".", "-").Replace(p.Name)
 	}
-	allowsSuffix := p.Role == Kept || p.Role == Own
+	allowsSuffix := p.Role == Kept || p.Role == Checked || p.Role == Own
 	if !validPin().MatchString(p.Pin()) || (strings.Contains(p.Version, "+") && !allowsSuffix) {
 		return fmt.Errorf("%.80q is not a valid package name and version", p.Pin())
 	}
 	if p.Role == Editable && !fs.ValidPath(p.Path) {
 		return fmt.Errorf("%.80q is not a directory inside the upload", p.Path)
+	}
+	if p.Role == Edited && !fs.ValidPath(p.Path) {
+		return fmt.Errorf("%.80q is not a file inside site-packages", p.Path)
 	}
 	if strings.Trim(p.Commit, "0123456789abcdef") != "" {
 		return fmt.Errorf("%.80q is not a commit ID", p.Commit)
@@ -126,7 +147,10 @@ func (l List) Format() string {
 			p.Version = ""
 		}
 		text.WriteString(string(p.Role) + " " + p.Pin())
-		if p.Role == Editable {
+		if p.Role == Edited {
+			text.WriteString(" " + p.Sum)
+		}
+		if p.Role == Editable || p.Role == Edited {
 			text.WriteString(" " + strconv.Quote(p.Path))
 		}
 		if p.Commit != "" {
@@ -134,6 +158,15 @@ func (l List) Format() string {
 		}
 		if p.FromDirectory {
 			text.WriteString(directoryWord)
+		}
+		if p.MinPython != 0 {
+			text.WriteString(minPythonWord + strconv.Itoa(p.MinPython))
+		}
+		if p.Exempt {
+			text.WriteString(exemptWord)
+		}
+		if p.Fixed {
+			text.WriteString(fixedWord)
 		}
 		if p.Always {
 			text.WriteString(alwaysWord)
@@ -158,12 +191,20 @@ func Parse(text string) (List, error) {
 			rest, p.FromDirectory = strings.CutSuffix(rest, directoryWord)
 		case Kept:
 			rest, p.Always = strings.CutSuffix(rest, alwaysWord)
+			_, minor, _ := strings.Cut(rest, minPythonWord)
+			p.MinPython, _ = strconv.Atoi(minor) // 0 without the word
+		case Checked:
+			rest, p.Fixed = strings.CutSuffix(rest, fixedWord)
+			rest, p.Exempt = strings.CutSuffix(rest, exemptWord)
 		}
 		pin, source, _ := strings.Cut(rest, " ")
 		p.Name, p.Version, _ = strings.Cut(pin, "==")
 		switch p.Role {
 		case Editable:
 			p.Path, _ = strconv.Unquote(source) // Check rejects the empty result
+		case Edited:
+			p.Sum, source, _ = strings.Cut(source, " ")
+			p.Path, _ = strconv.Unquote(source)
 		case Own:
 			p.Commit = source
 		case Kept:

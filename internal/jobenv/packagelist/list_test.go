@@ -15,6 +15,10 @@ editable lab "."
 keep torch
 keep numpy==2.1.0
 own fork==1.0+lab1 0a1b
+keep scipy==2 python>=3.12 always
+check fork==1.0+lab1 exempt fixed
+runtime python==3.15
+edited six 0f "six/a b.py"
 `
 
 func TestTheStoredFormatIsStable(t *testing.T) {
@@ -27,6 +31,10 @@ func TestTheStoredFormatIsStable(t *testing.T) {
 		{Role: Kept, Name: "torch", Version: "2.5.0"},
 		{Role: Kept, Name: "numpy", Version: "2.1.0"},
 		{Role: Own, Name: "fork", Version: "1.0+lab1", Commit: "0a1b"},
+		{Role: Kept, Name: "scipy", Version: "2", MinPython: 12, Always: true},
+		{Role: Checked, Name: "fork", Version: "1.0+lab1", Exempt: true, Fixed: true},
+		{Role: Runtime, Name: "python", Version: "3.15"},
+		{Role: Edited, Name: "six", Sum: "0f", Path: "six/a b.py"},
 	}
 	if got := want.Format(); got != stored {
 		t.Errorf("Format returned\n%s\nwant\n%s", got, stored)
@@ -41,7 +49,7 @@ func TestParseRejectsOptionsURLsAndPathsOutsideTheUpload(t *testing.T) {
 	for _, line := range []string{
 		"install --index-url=https://example.com", "install https://example.com/a.whl", "install ./a", "install",
 		"constrain torch==2.5.0+cpu", `editable a "../a"`, `editable a "/a"`, "editable a", "editable a b",
-		"keep a==1+../b", "own a==1 https://example.com",
+		"keep a==1+../b", `edited a 0f "../a.py"`, "own a==1 https://example.com",
 	} {
 		if _, err := Parse(header + line); err == nil || !strings.HasPrefix(err.Error(), FileName+":2: ") {
 			t.Errorf("%s: got %v, want an error for line 2", line, err)

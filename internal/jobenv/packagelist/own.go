@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// This file has the rules for Own packages that rc and the host share.
+// This file has the rules for Own packages and other versions that rc and the host share.
 
 // AcceptPrefix begins the line of a setup that accepts published packages in place of the
 // submitter's own copies. Their names follow it.
@@ -16,25 +16,48 @@ const AcceptPrefix = "# published:"
 // looks for it in the log, because only the submitter's machine knows the package's source.
 const NotOwnCopy = "setup does not install your own copy of "
 
-// NotLocalVersion is like NotOwnCopy, for the Kept versions that a build could not have.
+// NotEdited is like NotOwnCopy, for a package that lacks an Edited file.
+const NotEdited = "setup does not make your edit in "
+
+// NotLocalVersion is like NotOwnCopy, for the local versions that a build could not have.
 const NotLocalVersion = "the job cannot have your local "
 
-// OwnLines returns the Own lines and their constraints. A job has these even without local packages.
+// LacksPython is like NotOwnCopy, for the version of a Python that would have prevented the failure.
+const LacksPython = "this host lacks Python "
+
+// AcceptVersionPrefix begins the line of a setup that accepts other versions than the submitter's.
+// Each word after it is NAME==VERSION, or a name for any version.
+const AcceptVersionPrefix = "# accept:"
+
+// OwnLines returns the Own lines, their constraints and the Edited lines. A job has these even without
+// local packages.
 func (l List) OwnLines() List {
 	own := slices.DeleteFunc(slices.Clone(l), func(p Package) bool { return p.Role != Own })
-	return slices.DeleteFunc(slices.Clone(l), func(p Package) bool { return p.Role == Editable || !own.Has(p.Name) })
+	return slices.DeleteFunc(slices.Clone(l), func(p Package) bool {
+		return p.Role != Edited && (p.Role == Editable || !own.Has(p.Name))
+	})
 }
 
 // Accepts reports whether a setup accepts the published package of a normalized name.
-func Accepts(setup, name string) bool {
+func Accepts(setup, name string) bool { return packagesAfter(AcceptPrefix, setup).Has(name) }
+
+// AcceptedVersions returns the packages that a setup names after AcceptVersionPrefix.
+func AcceptedVersions(setup string) List { return packagesAfter(AcceptVersionPrefix, setup) }
+
+// packagesAfter returns the packages in the comments that begin with a prefix.
+func packagesAfter(prefix, setup string) (list List) {
 	for line := range strings.Lines(setup) {
 		_, comment, _ := strings.Cut(line, "#")
-		names, found := strings.CutPrefix(strings.TrimSpace(comment), strings.TrimLeft(AcceptPrefix, "# "))
-		if found && slices.Contains(strings.Fields(Normalize(strings.ReplaceAll(names, ",", " "))), name) {
-			return true
+		words, found := strings.CutPrefix(strings.TrimSpace(comment), strings.TrimLeft(prefix, "# "))
+		if !found {
+			continue
+		}
+		for word := range strings.FieldsSeq(strings.ReplaceAll(words, ",", " ")) {
+			name, version, _ := strings.Cut(word, "==")
+			list = append(list, Package{Name: Normalize(name), Version: version})
 		}
 	}
-	return false
+	return list
 }
 
 // acceleratorSuffix matches the suffixes of public builds for some hardware, such as cu128,

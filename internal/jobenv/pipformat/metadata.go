@@ -16,6 +16,7 @@ type Metadata struct {
 	Name     string   // not normalized
 	Version  string   // without a leading "v"
 	Requires []string // the values of Requires-Dist
+	Python   string   // the value of Requires-Python
 }
 
 // ReadMetadata reads the headers up to the empty line before the description. As in pip, the first
@@ -32,6 +33,8 @@ func ReadMetadata(r io.Reader, buffer []byte) (m Metadata, err error) {
 			m.Name = cmp.Or(m.Name, value)
 		case strings.EqualFold(key, "Version"):
 			m.Version = cmp.Or(m.Version, strings.TrimPrefix(value, "v"))
+		case strings.EqualFold(key, "Requires-Python"):
+			m.Python = value
 		case strings.EqualFold(key, "Requires-Dist"):
 			m.Requires = append(m.Requires, value)
 		}

@@ -163,6 +163,9 @@ func (c Finder) hint(ctx context.Context, r *report) suggest.Message {
 	if hint := withOldPackages(suggest.Message{}, r); !hint.IsZero() {
 		return hint
 	}
+	if hint := c.pythonHostHint(ctx, r); !hint.IsZero() {
+		return hint
+	}
 	if hint := c.missingSourceHint(ctx, r.facts.Job); hint != "" {
 		return suggest.Text(hint)
 	}

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -339,6 +340,14 @@ var comesFree = []wire.Availability{wire.DeviceFree, wire.DeviceBusy, wire.Devic
 // usableDevices returns how many devices a job could get with other terms, now or after other jobs. It returns 0
 // if they are too few for it, and after an error.
 func (c Finder) usableDevices(ctx context.Context, j *wire.Job, terms []string) (usable int) {
+	for _, n := range c.usableByHost(ctx, j, terms) {
+		usable += n
+	}
+	return usable
+}
+
+// usableByHost is usableDevices for each host that has enough devices.
+func (c Finder) usableByHost(ctx context.Context, j *wire.Job, terms []string) map[string]int {
 	if j.Image != "" {
 		terms = append(slices.Clone(terms), model.ContainerLabel)
 	}
@@ -348,11 +357,11 @@ func (c Finder) usableDevices(ctx context.Context, j *wire.Job, terms []string) 
 	}
 	e, err := c.Client.Explain(ctx, client.ExplainOptions{
 		Selector: strings.Join(terms, ","), Count: devicesOf(j), Hosts: j.Hosts, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs, VRAMBytes: j.VRAMBytes,
-		MaxRuntime: limit, Submitter: j.Submitter, Priority: j.Priority,
+		MaxRuntime: limit, Submitter: j.Submitter, Priority: j.Priority, NoGPU: j.NoGPU,
 		Preemptible: j.Preemptible, Secrets: len(j.Secrets) > 0, Setup: j.Setup != "",
 	})
 	if err != nil {
-		return 0
+		return nil
 	}
 	slices.Sort(e.Foreign)
 	byHost := map[string]int{}
@@ -362,15 +371,9 @@ func (c Finder) usableDevices(ctx context.Context, j *wire.Job, terms []string) 
 			byHost[host]++
 		}
 	}
-	hosts := 0
-	for _, n := range byHost {
-		if n >= devicesOf(j) {
-			hosts++
-			usable += n
-		}
+	maps.DeleteFunc(byHost, func(_ string, n int) bool { return n < devicesOf(j) })
+	if len(byHost) < j.Hosts {
+		return nil
 	}
-	if hosts < j.Hosts {
-		return 0
-	}
-	return usable
+	return byHost
 }

@@ -159,18 +159,22 @@ func (a packageAdvisor) forLibrary(problem string, p python.LocalPackage) sugges
 }
 
 // forOwnCopies returns the advice for a build that the host failed because its setup does not
-// install the user's own copies, if any. Only this machine knows where they are from.
+// install the user's own copies or make their edits, if any.
+// Only this machine knows where they are from.
 func (a packageAdvisor) forOwnCopies(log string) suggest.Message {
-	var names, steps []string
+	var names []string
+	var steps []suggest.Step
 	for _, p := range a.plan().Installed {
 		if p.Direct && strings.Contains(log, packagelist.NotOwnCopy+p.Name+",") {
-			names, steps = append(names, p.Name), append(steps, p.Steps...)
+			names, steps = append(names, p.Name), append(steps, suggest.AdviceList(p.Steps...)...)
+		} else if p.EditSteps != nil && strings.Contains(log, packagelist.NotEdited+p.Name+",") {
+			names, steps = append(names, p.Name), append(steps, p.EditSteps...)
 		}
 	}
 	if names == nil {
 		return suggest.Message{}
 	}
-	return withAdvice("the job needs your own copy of "+strings.Join(names, ", "), steps...)
+	return suggest.Text("the job needs your own copy of " + strings.Join(names, ", ")).With(steps...)
 }
 
 // installDirectory returns the step that makes the setup install a directory of the project.

@@ -88,6 +88,20 @@ func TestPackageAdviceUsesTheLocalEnvironment(t *testing.T) {
 	}
 }
 
+func TestOnlyAFailureForLackOfAPythonNamesIt(t *testing.T) {
+	for log, want := range map[string]string{
+		"rc: " + packagelist.NotLocalVersion + "numpy==2 (the job has 1), because " + packagelist.LacksPython + "3.15 and uses 3.11": "3.15",
+		"rc: uv found no Python for the project; ask an operator to install python3.14.2, pass a mirror":                             "3.14",
+		"rc: warning: using the host's Python; ask an operator to install python3.15\nmake: not found":                               "",
+	} {
+		f := failed("python t.py", log)
+		f.Job.SetupFailed = true
+		if got := lackedPython(f); got != want {
+			t.Errorf("%s: got %q, want %q", log, got, want)
+		}
+	}
+}
+
 func TestARefusedBuildGetsTheLineThatInstallsTheOwnCopy(t *testing.T) {
 	for message, want := range map[string]string{
 		packagelist.NotOwnCopy + "acme-git, but requests that name": "the job needs your own copy of acme-git. pip install git+URL",

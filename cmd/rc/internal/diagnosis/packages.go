@@ -277,8 +277,9 @@ func (a packageAdvisor) afterFailedSetup(output, module string) suggest.Message 
 		return advice
 	}
 	// The host has explained these failures. The advice below, to unpin a package, could install a stranger's.
-	if log := a.local.Log; strings.Contains(log, packagelist.NotOwnCopy) || strings.Contains(log, packagelist.NotLocalVersion) {
-		return a.forOwnCopies(log)
+	logged := func(text string) bool { return strings.Contains(a.local.Log, text) }
+	if logged(packagelist.NotOwnCopy) || logged(packagelist.NotEdited) || logged(packagelist.NotLocalVersion) {
+		return a.forOwnCopies(a.local.Log)
 	}
 	if advice := a.localPathAdvice(output); !advice.IsZero() {
 		return advice

@@ -105,9 +105,7 @@ func explainPackages(plan python.PackagePlan) *describe.LocalPackages {
 		case packagelist.Editable:
 			e.Editable = append(e.Editable, p.Path)
 		case packagelist.Dependency, packagelist.Kept:
-			// Without packages to install, the host only compares the versions of dependencies.
-			binds := p.Role == packagelist.Kept || plan.List.Installs()
-			if binds && !slices.Contains(e.Install, p.Pin()) && !slices.Contains(e.Constraints, p.Pin()) && !slices.Contains(own, p) {
+			if !slices.Contains(e.Install, p.Pin()) && !slices.Contains(e.Constraints, p.Pin()) && !slices.Contains(own, p) {
 				e.Constraints = append(e.Constraints, p.Pin())
 			}
 		case packagelist.Conda:

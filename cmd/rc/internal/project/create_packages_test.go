@@ -27,7 +27,7 @@ func TestInitPrefersTheLocalEnvironmentToGuesses(t *testing.T) {
 		"requirements": {files: files{"app/requirements.txt": "six"}, on: true, sync: "app", setup: "uv pip install -r requirements.txt"},
 		"a README":     {files: files{"app/README.md": "pip install torch"}, on: true, sync: "app", setup: nothing},
 		"a conda file": {files: files{"app/environment.yml": ""}, on: true, sync: "app", setup: nothing},
-		"a lock file":  {files: files{"app/uv.lock": "", "app/pyproject.toml": "[project]\nname = 'a'"}, sync: "app", setup: "uv sync"},
+		"a lock file":  {files: files{"app/uv.lock": "", "app/pyproject.toml": "[project]\nname = 'a'"}, on: true, sync: "app", setup: "uv sync"},
 		"an editable sibling": {
 			files:    files{"app/requirements.txt": "", "libs/net/pyproject.toml": library, site + "net-1.0.dist-info/METADATA": net},
 			editable: "libs/net", on: true, sync: ".", setup: "cd app\nuv pip install -r requirements.txt",

@@ -134,7 +134,7 @@ func (py *pythonProject) checkCondaFile(name string, hasPipFiles bool) error {
 func (py *pythonProject) useCondaFile(p *proposal, name string) {
 	p.notes = append(p.notes, "Requires micromamba or conda in PATH on the host or in the image.")
 	p.commands = []string{`rm -r "$RC_ENV"`, `$(command -v micromamba || echo conda) env create -y -p "$RC_ENV" -f ` + name}
-	py.useLocalPackages(p)
+	p.needs = append(p.needs, py.editablesInRepository()...)
 	var editables []string // rc installs nothing in a conda environment
 	for _, dir := range py.editablesInRepository() {
 		relative, inside := localpath.Below(py.dir, dir)

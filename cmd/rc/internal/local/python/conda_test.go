@@ -112,7 +112,7 @@ func TestACondaSetupGetsTheLocalVersionsUnlessItAsksForOthers(t *testing.T) {
 		if got := linesOf(plan, packagelist.Kept, packagelist.Conda); got != want {
 			t.Errorf("%s:\ngot  %s\nwant %s", dependencies, got, want)
 		}
-		if got := linesOf(plan, packagelist.Dependency, packagelist.Compared); !strings.Contains(got, " torch==2.5") || !strings.Contains(got, " typing-extensions==4") {
+		if got := linesOf(plan, packagelist.Kept, packagelist.Checked); !strings.Contains(got, " torch==2.5") || !strings.Contains(got, " typing-extensions==4") {
 			t.Errorf("%s: the host compares only %s", dependencies, got)
 		}
 		if _, err := packagelist.Parse(plan.List.Format()); err != nil {

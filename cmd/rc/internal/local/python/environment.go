@@ -140,6 +140,36 @@ func uvRunOptions(args []string) (options map[string]string, isRun bool) {
 	return options, isRun
 }
 
+// syncsWithUV reports whether the command, or a script that it starts, calls uv run in a way that first
+// restores the locked versions.
+func (s Submission) syncsWithUV() bool {
+	calls, inline := s.calls()
+	texts := []string{inline}
+	for _, call := range calls {
+		texts = append(texts, s.shellText(s.withTaskFile(call)))
+	}
+	text := strings.Join(texts, "\n")
+	if os.Getenv("UV_NO_SYNC") != "" || strings.Contains(text, "UV_NO_SYNC=") {
+		return false
+	}
+	return slices.ContainsFunc(uvCall().FindAllStringSubmatch(text, -1), func(m []string) bool {
+		options, isRun := uvRunOptions(strings.Fields(m[1]))
+		_, noSync := options["--no-sync"]
+		_, noProject := options["--no-project"]
+		return isRun && !noSync && !noProject
+	})
+}
+
+// withTaskFile replaces a call of a task runner with one of the script that it reads.
+func (s Submission) withTaskFile(call script.Call) script.Call {
+	for _, name := range taskFiles[call.File] {
+		if localpath.Exists(filepath.Join(localJoin(s.WorkDir, call.Dir), name)) {
+			return script.Call{File: name, Dir: call.Dir, ByShell: true}
+		}
+	}
+	return call
+}
+
 // findRival returns the first environment that the command's scripts mention, or nil.
 func (s Submission) findRival(calls []script.Call, inline string) *Rival {
 	if len(calls) > 1 {
@@ -148,12 +178,7 @@ func (s Submission) findRival(calls []script.Call, inline string) *Rival {
 		}
 	}
 	for _, call := range calls {
-		for _, name := range taskFiles[call.File] {
-			if localpath.Exists(filepath.Join(localJoin(s.WorkDir, call.Dir), name)) {
-				call = script.Call{File: name, Dir: call.Dir, ByShell: true}
-				break
-			}
-		}
+		call = s.withTaskFile(call)
 		name := call.File
 		if name == script.Stdin {
 			name = "the script"

@@ -81,6 +81,8 @@ type LocalPackage struct {
 	// Steps say how to give a job this copy of a Direct package. They can contain its URL, but no
 	// credentials.
 	Steps []string
+	// EditSteps say how to give a job the files of the package that the user has edited, if any.
+	EditSteps []suggest.Step
 }
 
 // LeftOut is a local package that rc does not install.
@@ -117,10 +119,10 @@ func PlanPackages(s Submission) PackagePlan {
 	return plan
 }
 
-// binding returns List without the lines that the host only compares.
+// binding returns List without the lines that the host only checks.
 func (p PackagePlan) binding() packagelist.List {
 	return slices.DeleteFunc(slices.Clone(p.List), func(line packagelist.Package) bool {
-		return line.Role == packagelist.Compared || (line.Role == packagelist.Dependency && p.CompareOnly != "")
+		return slices.Contains([]packagelist.Role{packagelist.Checked, packagelist.Runtime, packagelist.Edited}, line.Role)
 	})
 }
 
@@ -134,6 +136,9 @@ func (s Submission) planFrom(dir string) PackagePlan {
 	}
 	g := newPackageGraph(s, dir, env.Packages)
 	plan := PackagePlan{Environment: dir, CompareOnly: cmp.Or(g.otherManager(env), g.source), OtherIndex: g.source != ""}
+	if s.Setup != "" || s.Enabled { // no other job gets a list
+		g.edits = env.Edits()
+	}
 	list, undeclared := g.list()
 	installs := s.Enabled && plan.CompareOnly == ""
 	if installs {
@@ -147,6 +152,7 @@ func (s Submission) planFrom(dir string) PackagePlan {
 		if local.Direct {
 			local.Steps = g.ownCopySteps(p)
 		}
+		local.EditSteps = g.editSteps(p)
 		plan.Installed = append(plan.Installed, local)
 		if reason := g.leftOut[p.Name]; reason != "" {
 			declared := g.provided[p.Name] || (local.Editable && g.importsDirectly(p))
@@ -172,22 +178,15 @@ func (s Submission) planFrom(dir string) PackagePlan {
 func (g *packageGraph) addRequirements(plan *PackagePlan) {
 	own, warnings := g.ownCopies(plan.List, plan.OtherIndex)
 	if g.Enabled && g.Image == "" {
-		if plan.CompareOnly != "" { // the host installs nothing, and reports the versions that differ
-			plan.List = g.publicVersions(packagelist.Dependency)
-		}
 		if g.setup.manager == "" && !bringsPython(g.Setup) {
 			plan.List = append(plan.List, g.keptVersions()...)
 		}
 		if g.setup.manager == "conda" && venv.IsConda(g.environment) {
-			plan.List = g.condaVersions(plan.List)
+			plan.List = g.condaVersions()
 		}
-		for _, line := range g.publicVersions(packagelist.Compared) {
-			if !plan.List.Has(line.Name) {
-				plan.List = append(plan.List, line)
-			}
-		}
+		plan.List = append(plan.List, g.checkedVersions(plan.List)...)
 	}
-	plan.List = append(plan.List, own...)
+	plan.List = slices.Concat(plan.List, own, g.editedFiles())
 	plan.Warnings = append(plan.Warnings, warnings...)
 }
 

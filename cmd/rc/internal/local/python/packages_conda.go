@@ -30,41 +30,34 @@ func (c *setupContents) readCondaPins(file string) {
 
 // condaVersions returns the lines for a setup that runs conda: pins for conda's packages, and
 // constraints for pip's. A package of which the setup asks for another version is free, with its
-// dependencies. The host reports any version that differs.
-func (g *packageGraph) condaVersions(compared packagelist.List) (list packagelist.List) {
-	isReplaced := func(name, version string) bool {
-		return slices.ContainsFunc(g.setup.conda, func(spec condaSpec) bool { return spec.name == name && !spec.allows(version) })
-	}
-	var replaced, named []venv.Requirement
+// dependencies.
+func (g *packageGraph) condaVersions() (list packagelist.List) {
+	var named []venv.Requirement
 	for _, p := range g.packages {
 		if slices.ContainsFunc(g.setup.conda, func(spec condaSpec) bool { return spec.name == p.CondaName }) {
 			named = append(named, venv.Requirement{Name: p.Name})
 		}
-		if isReplaced(p.Name, p.Version) || isReplaced(p.CondaName, p.CondaVersion) {
-			replaced = append(replaced, venv.Requirement{Name: p.Name})
-		}
 	}
-	free, fromConda, kept := g.closure(replaced), g.closure(named), g.keptVersions()
-	for _, line := range compared {
+	free, fromConda := g.closure(g.replacedByConda()), g.closure(named)
+	for _, line := range g.keptVersions() {
 		p := g.byName[line.Name]
 		pin := packagelist.Package{Role: packagelist.Conda, Name: p.CondaName, Version: p.CondaVersion}
 		switch _, isFree := free[p.Name]; {
-		case isFree || !kept.Has(p.Name):
-			list = append(list, line)
+		case isFree:
 		case p.Origin != venv.Conda || pin.Check() != nil:
-			list = append(list, line, packagelist.Package{Role: packagelist.Kept, Name: line.Name, Version: line.Version})
+			list = append(list, line)
 		case !slices.Contains(list, pin): // a conda package can contain several of Python's
-			list = append(list, line, pin)
+			list = append(list, pin)
 			// If the setup does not ask conda for the package, pip may install it. Other packages get
 			// no constraint, because pip would replace a conda build that spells its version differently.
 			isSameOnIndex := packagelist.Normalize(p.CondaName) == p.Name && p.CondaVersion == p.Version
 			if _, isInstalled := fromConda[p.Name]; isSameOnIndex && !isInstalled {
-				list = append(list, packagelist.Package{Role: packagelist.Kept, Name: line.Name, Version: line.Version})
+				list = append(list, line)
 			}
 		}
 	}
 	// Conda adds setuptools to most environments, and programs import its pkg_resources.
-	if p := g.byName["setuptools"]; p != nil && p.CondaName == p.Name && !isReplaced(p.Name, p.CondaVersion) {
+	if p := g.byName["setuptools"]; p != nil && p.CondaName == p.Name && !g.setup.condaExcludes(p.Name, p.CondaVersion) {
 		list = append(list, packagelist.Package{Role: packagelist.Conda, Name: p.Name, Version: p.CondaVersion})
 	}
 	python := venv.PythonVersion(g.environment)
@@ -73,6 +66,20 @@ func (g *packageGraph) condaVersions(compared packagelist.List) (list packagelis
 		list = append(list, packagelist.Package{Role: packagelist.Conda, Name: "python", Version: python})
 	}
 	return list
+}
+
+// replacedByConda returns the packages of which the setup asks conda for another version.
+func (g *packageGraph) replacedByConda() (replaced []venv.Requirement) {
+	for _, p := range g.packages {
+		if g.setup.condaExcludes(p.Name, p.Version) || g.setup.condaExcludes(p.CondaName, p.CondaVersion) {
+			replaced = append(replaced, venv.Requirement{Name: p.Name})
+		}
+	}
+	return replaced
+}
+
+func (c *setupContents) condaExcludes(name, version string) bool {
+	return slices.ContainsFunc(c.conda, func(spec condaSpec) bool { return spec.name == name && !spec.allows(version) })
 }
 
 // allows reports whether a version meets one of the alternatives of a spec.

@@ -30,6 +30,7 @@ type packageGraph struct {
 	requires map[string][]venv.Requirement
 	provided map[string]bool   // the setup installs it, directly or as a dependency
 	leftOut  map[string]string // the reason for each package that the job must not request
+	edits    map[string][]venv.Edit
 }
 
 func newPackageGraph(s Submission, environment string, packages []*venv.Package) *packageGraph {

@@ -27,11 +27,11 @@ func (g *packageGraph) mayBePublished(p *venv.Package) bool {
 	return g.isPublic(p) || packagelist.Accepts(g.Setup, p.Name)
 }
 
-// publicVersions returns a line with a role for each such package that has a portable version.
-func (g *packageGraph) publicVersions(role packagelist.Role) (list packagelist.List) {
+// publicVersions returns a Kept line for each such package that has a portable version.
+func (g *packageGraph) publicVersions() (list packagelist.List) {
 	for _, p := range g.packages {
 		if version := portableVersion(p); version != "" && g.mayBePublished(p) && !g.comesWithPython(p) {
-			list = append(list, packagelist.Package{Role: role, Name: p.Name, Version: version})
+			list = append(list, packagelist.Package{Role: packagelist.Kept, Name: p.Name, Version: version})
 		}
 	}
 	return list
@@ -52,6 +52,20 @@ func (g *packageGraph) keptVersions() (kept packagelist.List) {
 			upgraded = append(upgraded, pin.Requirement)
 		}
 	}
+	free, held := g.closure(append(replaced, g.replacedByProjects()...)), g.closure(upgraded)
+	for _, line := range g.publicVersions() {
+		_, line.Always = held[line.Name]
+		line.MinPython = g.byName[line.Name].MinPython
+		if _, isFree := free[line.Name]; !isFree && !g.isUnreleased(g.byName[line.Name]) {
+			kept = append(kept, line)
+		}
+	}
+	return kept
+}
+
+// replacedByProjects returns the packages of which the setup's directories provide another copy, or
+// probably require another version.
+func (g *packageGraph) replacedByProjects() (replaced []venv.Requirement) {
 	for _, r := range g.setup.likelyPins {
 		if p := g.byName[r.Name]; p != nil && g.mayBePublished(p) && !satisfies(p.Version, r.Specifier) {
 			replaced = append(replaced, r)
@@ -62,15 +76,12 @@ func (g *packageGraph) keptVersions() (kept packagelist.List) {
 			replaced = append(replaced, venv.Requirement{Name: name})
 		}
 	}
-	free, held := g.closure(replaced), g.closure(upgraded)
-	for _, line := range g.publicVersions(packagelist.Kept) {
-		_, line.Always = held[line.Name]
-		isUnreleased := !g.isPublic(g.byName[line.Name]) && strings.Contains(line.Version, "dev")
-		if _, isFree := free[line.Name]; !isFree && !isUnreleased {
-			kept = append(kept, line)
-		}
-	}
-	return kept
+	return replaced
+}
+
+// isUnreleased reports whether the setup accepts a published package in place of a development version.
+func (g *packageGraph) isUnreleased(p *venv.Package) bool {
+	return !g.isPublic(p) && g.mayBePublished(p) && strings.Contains(p.Version, "dev")
 }
 
 func (pin setupPin) replaces(p *venv.Package) bool {

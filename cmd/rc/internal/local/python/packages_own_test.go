@@ -155,7 +155,7 @@ func TestAVersionWithoutAConstraintIsCompared(t *testing.T) {
 	l.installWithConda("numpy", "numpy 2")
 	l.write(l.install("six 2.dev1+g0a1b")+"direct_url.json", fromGit)
 	l.Setup = "pip install numpy==1 six\n# published: six"
-	if got, want := linesOf(PlanPackages(l.Submission), packagelist.Kept, packagelist.Compared), "compare numpy==2; compare six==2.dev1"; got != want {
+	if got, want := linesOf(PlanPackages(l.Submission), packagelist.Kept, packagelist.Checked), "check numpy==2 exempt fixed; check six==2.dev1 exempt fixed"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode"
 
 	"github.com/pelletier/go-toml/v2"
 
@@ -51,20 +52,24 @@ var (
 
 // setupContents is what a setup and its files install.
 type setupContents struct {
-	named      []venv.Requirement
-	pins       []setupPin
-	likelyPins []venv.Requirement // from files that rc does not parse
-	conda      []condaSpec
-	paths      map[string]pathInstall // by resolved directory
-	members    map[string]bool        // the names that uv takes from its workspace
-	manager    string                 // a tool that controls the whole environment, such as "uv sync"
-	source     string                 // the first setting that selects an index, for PackagePlan.CompareOnly
-	lastDir    string                 // where a line at the end of the setup would run
+	named       []venv.Requirement
+	pins        []setupPin
+	likelyPins  []venv.Requirement // from files that rc does not parse
+	conda       []condaSpec
+	paths       map[string]pathInstall // by resolved directory
+	members     map[string]bool        // the names that uv takes from its workspace
+	manager     string                 // a tool that controls the whole environment, such as "uv sync"
+	source      string                 // the first setting that selects an index, for PackagePlan.CompareOnly
+	lastDir     string                 // where a line at the end of the setup would run
+	lockFiles   []string               // those of the manager, which may not exist
+	locked      map[string]int         // how many versions of a package they have
+	upgradesAll bool                   // uv upgrades its lock file
 
 	project   string
 	step      int  // counts the commands
 	reinstall bool // the current command replaces installed packages
 	inList    bool // a requirements file is being read
+	inLock    bool // the requirements being read are a lock file, or its sources
 	visited   map[string]bool
 }
 
@@ -74,6 +79,7 @@ type setupPin struct {
 	where     string // "setup" or the name of a file
 	reinstall bool   // its command has an option such as -U
 	inList    bool   // it is from a requirements file
+	inLock    bool   // it is from a lock file, or from what the lock file is made from
 }
 
 // pathInstall is an installation from a directory.
@@ -83,7 +89,8 @@ type pathInstall struct {
 }
 
 func newSetupContents(project string) *setupContents {
-	return &setupContents{project: project, paths: map[string]pathInstall{}, members: map[string]bool{}, visited: map[string]bool{}}
+	return &setupContents{project: project, paths: map[string]pathInstall{}, members: map[string]bool{},
+		locked: map[string]int{}, visited: map[string]bool{}}
 }
 
 func readSetup(s Submission) *setupContents {
@@ -185,6 +192,9 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 		words = spellOut(words)
 	}
 	c.reinstall = slices.ContainsFunc(reinstallOptions, has)
+	if has("uv") {
+		c.readUVUpgrades(words, where)
+	}
 	switch {
 	case isPip && has("config") && has("set"):
 		for i, word := range words[:len(words)-1] { // such as global.index-url, followed by its value
@@ -193,8 +203,9 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 	case isPip && has("install"):
 		c.readArguments(words[slices.Index(words, "install")+1:], dir, dir, where, true)
 	case (isPip && has("sync")) || has("pip-sync"):
-		c.manager = "pip sync"
+		c.manager, c.inLock = "pip sync", true
 		c.readNamedLists(words, dir)
+		c.inLock = false
 	case has("uv") && (has("sync") || has("export")):
 		c.manager = "uv sync"
 		if m := regexp.MustCompile(`--(?:project|directory)[ =](\S+)`).FindStringSubmatch(strings.Join(words, " ")); m != nil {
@@ -225,6 +236,17 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 		c.installProject(dir, pathInstall{})
 	default: // such as sed or cat, in a pipe to the installer
 		c.readNamedLists(words, dir)
+	}
+}
+
+// readUVUpgrades reads the options with which a uv command upgrades packages that it does not request.
+func (c *setupContents) readUVUpgrades(words []string, where string) {
+	line := strings.Join(words, " ")
+	c.upgradesAll = c.upgradesAll || regexp.MustCompile(`\b(sync|lock)\b.* (-U|--upgrade)( |$)`).MatchString(line)
+	for _, m := range regexp.MustCompile(` (?:-P|--upgrade-package)[ =](\S+)`).FindAllStringSubmatch(line, -1) {
+		if r, ok := venv.ParseRequirement(m[1]); ok {
+			c.pins = append(c.pins, setupPin{Requirement: r, where: where, reinstall: true})
+		}
 	}
 }
 
@@ -277,15 +299,17 @@ func (c *setupContents) readRequirements(file, dir string, installs bool) {
 	switch {
 	case strings.HasPrefix(name, "pylock."):
 		c.manager = "a lock file"
-		c.readLoosely(file)
+		c.readLock(file)
 		return
 	case name == pyprojectFile || name == setupFile:
 		c.readDependencies(filepath.Dir(file), nil)
 		return
 	}
-	defer func(outer bool) { c.inList = outer }(c.inList)
+	defer func(inList, inLock bool) { c.inList, c.inLock = inList, inLock }(c.inList, c.inLock)
+	text := c.textOnce(file)
 	c.inList = true
-	for line := range strings.Lines(withoutComments(c.textOnce(file))) {
+	c.inLock = c.inLock || strings.Contains(text, "autogenerated by") || slices.Contains(strings.FieldsFunc(name, unicode.IsPunct), "lock")
+	for line := range strings.Lines(withoutComments(text)) {
 		line = strings.TrimSpace(line)
 		option, value, _ := strings.Cut(line, " ")
 		switch {
@@ -340,7 +364,7 @@ func (c *setupContents) readTarget(target, dir, where string, installs bool) {
 	if installs {
 		c.named = append(c.named, r)
 	}
-	c.pins = append(c.pins, setupPin{Requirement: r, where: where, reinstall: c.reinstall && installs, inList: c.inList})
+	c.pins = append(c.pins, setupPin{Requirement: r, where: where, reinstall: c.reinstall && installs, inList: c.inList, inLock: c.inLock})
 }
 
 func isProject(dir string) bool {
@@ -408,13 +432,29 @@ func (c *setupContents) readUVSources(dir string) {
 
 // readManagedProject reads a project that a tool such as uv sync installs, with the tool's files.
 func (c *setupContents) readManagedProject(dir string, files ...string) {
+	defer func(outer bool) { c.inLock = outer }(c.inLock)
+	c.inLock = true
 	c.installProject(dir, pathInstall{})
 	c.readLoosely(filepath.Join(dir, pyprojectFile))
 	root := cmp.Or(workspaceOf(dir), dir)
 	c.readUVSources(root)
 	for _, name := range files {
-		c.readLoosely(filepath.Join(root, name))
+		c.readLock(filepath.Join(root, name))
 	}
+}
+
+// readLock reads a manager's file. uv, Poetry, PDM and pylock.toml begin each locked version with its name.
+func (c *setupContents) readLock(file string) {
+	if slices.Contains(c.lockFiles, file) {
+		return
+	}
+	c.lockFiles = append(c.lockFiles, file)
+	for line := range strings.Lines(localText(filepath.Split(file))) {
+		if name, found := strings.CutPrefix(line, "name = "); found {
+			c.locked[packagelist.Normalize(strings.Trim(name, "\"'\r\n"))]++
+		}
+	}
+	c.readLoosely(file)
 }
 
 // readLoosely reads a file whose format rc does not parse. Every word counts as a package, and every

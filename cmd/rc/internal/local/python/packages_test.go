@@ -300,8 +300,8 @@ func BenchmarkPlanPackages(b *testing.B) {
 	}
 	l.write("requirements.txt", requirements.String())
 	for b.Loop() {
-		if plan := PlanPackages(l.Submission); len(plan.List) != 2*300 {
-			b.Fatalf("got %d lines, want two lines for each of 300", len(plan.List))
+		if plan := PlanPackages(l.Submission); len(plan.List) != 2*300+1 {
+			b.Fatalf("got %d lines, want two lines for each of 300, and one for Python", len(plan.List))
 		}
 	}
 }

@@ -62,7 +62,7 @@ type Proposal struct {
 	Sync     string   // the directory to upload, relative to the project: ".", ".." or higher
 	Commands []string // the lines of the setup
 	Notes    []string // sentences for the reader of the file
-	// LocalPackages is set if the project has a local environment and no lock file.
+	// LocalPackages is set if the project has a local environment.
 	LocalPackages bool
 }
 
@@ -181,6 +181,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		return nil, err
 	}
 	py.local = PlanPackages(Submission{Dir: f.dir})
+	p.localPackages = py.hasEnvironment()
 	lists := f.requirementLists()
 	locks := chooseLists(f.pylocks())
 	declares := py.Project != nil && len(py.Project.Dependencies) > 0
@@ -204,7 +205,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		py.useCondaFile(p, conda)
 	default:
 		py.installWithoutLock(p, lists, text)
-		py.useLocalPackages(p)
+		p.needs = append(p.needs, py.editablesInRepository()...)
 	}
 	if conda != "" && !strings.Contains(strings.Join(p.commands, "\n"), " -f "+conda) {
 		p.noteUnusedCondaFile(conda, notConda)
@@ -217,15 +218,8 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 
 func (py *pythonProject) hasEnvironment() bool { return py.local.Environment != "" }
 
-// useLocalPackages turns on local-packages if the project has a local environment, and extends
-// the upload to include the editable packages inside the repository. Editable packages outside the
-// repository cause a warning at each submission instead.
-func (py *pythonProject) useLocalPackages(p *proposal) {
-	p.localPackages = py.hasEnvironment()
-	p.needs = append(p.needs, py.editablesInRepository()...)
-}
-
-// editablesInRepository returns the directories of the editable packages inside the repository.
+// editablesInRepository returns the directories of the editable packages inside the repository, which
+// the upload must include. Those outside it cause a warning at each submission instead.
 func (py *pythonProject) editablesInRepository() (dirs []string) {
 	for _, installed := range py.local.Installed {
 		if _, inRepository := localpath.Below(localpath.Repository(py.dir), installed.Dir); installed.Editable && inRepository {

@@ -29,5 +29,5 @@ func (p *Package) setConda(owner condameta.Package) {
 	if builtWithoutVersion || buildSuffix().ReplaceAllString(p.Version, "") == owner.Version {
 		p.setName(p.Name, owner.Version)
 	}
-	p.CondaVersion = owner.Version
+	p.CondaVersion, p.owner = owner.Version, owner
 }

@@ -10,9 +10,11 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/internal/jobenv/condameta"
 	"rcd/internal/jobenv/packagelist"
 	"rcd/internal/jobenv/pipformat"
 )
@@ -42,11 +44,14 @@ type Package struct {
 	Origin   Origin
 	Dir      string // the source of a package that was installed from a directory or a local repository
 	Requires []Requirement
-	Modules  []string // from top_level.txt, which only setuptools writes
+	// MinPython is the oldest minor version of Python 3 that the package supports, or 0.
+	MinPython int
+	Modules   []string // from top_level.txt, which only setuptools writes
 	// CondaName and CondaVersion identify the conda package that contains this one, if it is known.
 	CondaName, CondaVersion string
 
 	record string // path of the dist-info, egg-info, egg or egg-link
+	owner  condameta.Package
 	damage error
 }
 
@@ -136,6 +141,12 @@ func (p *Package) readHeaders(path string, buffer []byte) error {
 	}
 	defer func() { _ = f.Close() }() // it was only read
 	m, err := pipformat.ReadMetadata(f, buffer)
+	for specifier := range strings.SplitSeq(strings.ReplaceAll(m.Python, " ", ""), ",") {
+		if rest, found := strings.CutPrefix(specifier, ">=3."); found {
+			minor, _, _ := strings.Cut(rest, ".")
+			p.MinPython, _ = strconv.Atoi(minor) // 0 if it is no number
+		}
+	}
 	for _, text := range m.Requires {
 		if r, ok := ParseRequirement(text); ok {
 			p.Requires = append(p.Requires, r)
