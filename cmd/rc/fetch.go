@@ -31,6 +31,8 @@ type fetchCmd struct {
 	Saved bool     `help:"Download the files stored by the job's last rc save."`
 	Force bool     `help:"Move conflicting files to .rc/displaced, for a --mirror job or an output volume."`
 
+	Backup bool `help:"Put the newest version of each file in place, and keep the other in .rc/displaced."`
+
 	Unfetched bool `help:"Download the job's directories that rc files --unfetched lists, including those of earlier attempts."`
 
 	As string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
@@ -48,9 +50,9 @@ func (v *fetchCmd) Run(a *app) error {
 	if id, path, ok := strings.Cut(v.Job, ":"); ok { // as for rc cp
 		v.Job, v.Paths = id, append(v.Paths, path)
 	}
-	takesAll := len(v.Paths) == 0 && !v.Watch && !v.Saved && !v.Force
+	takesAll := len(v.Paths) == 0 && !v.Watch && !v.Saved && !v.Force && !v.Backup
 	if v.Unfetched && !takesAll {
-		return &failure.Usage{Text: "--unfetched downloads whole directories, so it cannot be combined with a path, --watch, --saved or --force"}
+		return &failure.Usage{Text: "--unfetched downloads whole directories, so it cannot be combined with a path, --watch, --saved, --force or --backup"}
 	}
 	show := newMeter(a, a.outcome != nil) // before the client, which prints its notices through it
 	defer show.close()
@@ -62,7 +64,7 @@ func (v *fetchCmd) Run(a *app) error {
 	if v.Unfetched {
 		return v.fetchUnfetched(a, show, nil)
 	}
-	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Force: v.Force, Submitter: v.As, Repeats: v.Watch}))
+	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Force: v.Force, Backup: v.Backup, Submitter: v.As, Repeats: v.Watch}))
 	if err != nil && failure.CodeOf(err) == failure.ExitNotFound && !describe.JobID.MatchString(v.Job) && !describe.IsArrayID(v.Job) {
 		return failure.NotFound(fmt.Sprintf("no such job %.100q", v.Job),
 			suggest.RC("For a path, name the job first", "fetch", lastWord, v.Job), steps.ListJobs)
@@ -117,6 +119,9 @@ func (v *fetchCmd) failed(a *app, id string, err error) error {
 	}
 	if v.Force {
 		words = append(words, "--force")
+	}
+	if v.Backup {
+		words = append(words, "--backup")
 	}
 	if v.Unfetched {
 		words = append(words, "--unfetched")

@@ -106,6 +106,12 @@ func (t *transfer) write(step fetchplan.Step) error {
 			return err
 		}
 	}
+	if step.Reason == fetchplan.Newer {
+		if err := t.makeBin(&t.report.DisplacedTo, staging.DisplacedDir); err != nil {
+			return err
+		}
+		step.To = path.Join(t.report.DisplacedTo, r.name)
+	}
 	if err := t.to.MakeDirectories(path.Dir(step.To)); err != nil {
 		return err
 	}
@@ -191,6 +197,9 @@ func (t *transfer) discard(name string) error {
 	if !staging.Unchanged(t.observed[name], now) || t.ignoresOthers(name) {
 		return nil
 	}
+	if t.Backup {
+		return t.displace(name)
+	}
 	if err := t.moveToBin(&t.report.Trash, staging.TrashDir, name); err != nil {
 		return err
 	}
@@ -263,12 +272,20 @@ func (t *transfer) withoutMetadata(dir string, entries []fs.DirEntry) []fs.DirEn
 
 // displace moves a conflicting local entry to .rc/displaced.
 func (t *transfer) displace(name string) error {
-	if err := t.moveToBin(&t.report.DisplacedTo, staging.DisplacedDir, name); err != nil {
-		return err
+	err := t.moveToDisplaced(name)
+	if err == nil {
+		t.forget(name)
 	}
-	t.report.Displaced = append(t.report.Displaced, name)
-	t.forget(name)
-	return nil
+	return err
+}
+
+// moveToDisplaced is displace without the change to rc's records.
+func (t *transfer) moveToDisplaced(name string) error {
+	err := t.moveToBin(&t.report.DisplacedTo, staging.DisplacedDir, name)
+	if err == nil {
+		t.report.Displaced = append(t.report.Displaced, name)
+	}
+	return err
 }
 
 // forget drops rc's records of a local path that this fetch has removed. It updates the plan input,

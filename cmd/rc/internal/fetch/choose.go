@@ -151,7 +151,7 @@ func (t *transfer) locateCopy(r *result, accepts copyFilter) (state fetchplan.St
 	at = t.find(r, r.name, accepts)
 	// With --mirror, a copy under an alternative name such as link.j-12 counts as present only for
 	// symlinks and special names, and never with --force.
-	mustBeInPlace := t.mirrors() && (r.planned().IsData() || t.Force)
+	mustBeInPlace := t.mirrors() && (r.planned().IsData() || t.resolvesConflicts())
 	if t.fromVolume && t.Force {
 		mustBeInPlace = r.Bytes <= smallFile || t.isNamed(r.name)
 	}

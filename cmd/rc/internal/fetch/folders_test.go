@@ -129,7 +129,7 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 	for _, change := range disturb {
 		change(t)
 	}
-	if t.Force {
+	if t.resolvesConflicts() {
 		must(r.t, t.listForced(func() error { return r.listError }))
 	}
 	must(r.t, t.bring(r.t.Context()))

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,7 +77,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	t.observed = map[string]fs.FileInfo{}
 	t.input = fetchplan.Input{
 		Job: fetchplan.Job{
-			Job: mirror.JobOf(t.job), Sources: t.sources, Mirror: t.mirrors(), Volume: t.fromVolume, Force: t.Force,
+			Job: mirror.JobOf(t.job), Sources: t.sources, Mirror: t.mirrors(), Volume: t.fromVolume, Force: t.Force, Backup: t.Backup,
 			Ended: t.ended, Lost: t.lost, ListsAll: t.listsAll, Scope: t.scope,
 			Incomplete: t.incomplete, RankGone: t.rankGone, Interrupted: t.failed != nil || ctx.Err() != nil,
 		},
@@ -165,6 +166,7 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	entry.Backup = t.isBackup(name, entry.Size)
 	t.input.Sent[name] = false
 	if entry.Contents != "" {
+		entry.Newer = t.Backup && t.isNewerThanJob(name, entry.Contents)
 		last := t.ledger.Get(t.to.Absolute(name))
 		// Jobs share a volume, so it may replace a version that was fetched from any earlier job.
 		sameJob := last.Submit == t.to.Submit || t.fromVolume
@@ -183,6 +185,14 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	}
 	t.input.Local[name] = entry
 	return entry
+}
+
+// isNewerThanJob returns fetchplan.Entry.Newer for an observed file or link.
+func (t *transfer) isNewerThanJob(name, contents string) bool {
+	if output := t.input.Outputs[name]; output.Contents == contents && !output.IsAdopted() {
+		return t.input.Job.Before(output.By)
+	}
+	return t.observed[name].ModTime().After(cmp.Or(t.origin.Submitted, t.job.SubmittedAt))
 }
 
 // inspect describes a local entry. It obtains the FileInfo before hashing, so that apply detects an

@@ -79,7 +79,8 @@ func (r *Report) add(result *result, info fs.FileInfo) {
 	}
 	// If a whole directory was saved under an alternative name, report it once instead of listing
 	// each file.
-	for name != local && path.Base(name) == path.Base(local) {
+	isDisplaced := strings.HasPrefix(local, staging.DisplacedDir+"/")
+	for name != local && path.Base(name) == path.Base(local) && !isDisplaced {
 		name, local = path.Dir(name), path.Dir(local)
 	}
 	if beside := (failure.Beside{Path: name, As: local}); name != local && (len(r.Beside) == 0 || r.Beside[len(r.Beside)-1] != beside) {

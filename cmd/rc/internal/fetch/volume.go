@@ -16,12 +16,12 @@ import (
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle/resultfs"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/volumedir"
 	"rcd/internal/text/suggest"
 	"rcd/model"
@@ -147,7 +147,7 @@ type volumeTransfer struct {
 // far, which count against f.Limit.
 func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope volumeScope, written int64) *volumeTransfer {
 	plain := *f
-	plain.origin.Mirror, plain.Force = false, f.forcesVolumes
+	plain.origin.Mirror, plain.Force, plain.Backup = false, f.forcesVolumes, false
 	if f.Limit > 0 {
 		plain.Limit = max(f.Limit-written, 1) // 0 would be unlimited
 	}

@@ -8,11 +8,11 @@ import (
 
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/staging"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 )
@@ -55,11 +55,15 @@ func (t *transfer) isPrecious(r *result, local string) bool {
 
 // trashBackup moves the local file that step is about to overwrite to the trash, if that file must
 // be preserved (see isPrecious). Checkpoint files are not handled here, because install has already
-// moved them away.
+// moved them away. With --backup, it moves any file to .rc/displaced.
 func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	losesNothing := r.appended || step.Replaces == fetchplan.New || step.Replaces == fetchplan.Identical
-	if losesNothing || !t.isPrecious(r, step.To) || t.to.IsMissing(step.To) {
+	isKept := t.Backup || t.isPrecious(r, step.To)
+	if losesNothing || !isKept || t.to.IsMissing(step.To) {
 		return nil
+	}
+	if t.Backup {
+		return t.moveToDisplaced(step.To)
 	}
 	if err := t.moveToBin(&t.report.Trash, staging.TrashDir, step.To); err != nil {
 		return err

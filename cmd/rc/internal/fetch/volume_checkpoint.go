@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/text/slashpath"
 )
 

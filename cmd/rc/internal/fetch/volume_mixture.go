@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/text/suggest"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/staging"
+	"rcd/internal/files/checkpoint"
 )
 
 // This file replaces a checkpoint either completely or not at all. All old files are moved away

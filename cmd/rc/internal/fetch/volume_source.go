@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/internal/files/checkpoint"
 )
 
 // This file records which volume each local copy came from, because a fetch may move a copy to the

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/ledger"
+	"rcd/internal/files/checkpoint"
 )
 
 // This file records in the ledger which weights a listing of a volume contains. Submissions and

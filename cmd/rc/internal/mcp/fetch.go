@@ -24,11 +24,12 @@ import (
 
 // FetchArgs are the arguments of the tool fetch.
 type FetchArgs struct {
-	Job   string   `json:"job" jsonschema:"ID of your job or array."`
-	Paths []string `json:"paths,omitempty" jsonschema:"Files or directories to download, such as out. Default: the job's results paths, or everything it wrote."`
-	Saved bool     `json:"saved,omitempty" jsonschema:"Use the last rc save."`
-	Force bool     `json:"force,omitempty" jsonschema:"With mirror: set conflicting local files aside."`
-	Dir   string   `json:"dir,omitempty" jsonschema:"Absolute path of your working directory. Arrays, and jobs not synced from this machine, are downloaded to dir/ID."`
+	Job    string   `json:"job" jsonschema:"ID of your job or array."`
+	Paths  []string `json:"paths,omitempty" jsonschema:"Files or directories to download, such as out. Default: the job's results paths, or everything it wrote."`
+	Saved  bool     `json:"saved,omitempty" jsonschema:"Use the last rc save."`
+	Force  bool     `json:"force,omitempty" jsonschema:"With mirror: set conflicting local files aside."`
+	Backup bool     `json:"backup,omitempty" jsonschema:"Keep replaced files in .rc/displaced."`
+	Dir    string   `json:"dir,omitempty" jsonschema:"Absolute path of your working directory. Arrays, and jobs not synced from this machine, are downloaded to dir/ID."`
 	WaitArgs
 }
 
@@ -78,7 +79,7 @@ func (t *Tools) fetch(ctx context.Context, in FetchArgs, limit int64, progress f
 	if err != nil {
 		return nil, err
 	}
-	d := t.startDownload(string(arguments), in.Job, fetch.Options{Paths: in.Paths, Saved: in.Saved, Force: in.Force, Limit: limit, Here: here})
+	d := t.startDownload(string(arguments), in.Job, fetch.Options{Paths: in.Paths, Saved: in.Saved, Force: in.Force, Backup: in.Backup, Limit: limit, Here: here})
 	pace := time.NewTicker(time.Second)
 	defer pace.Stop()
 	for {

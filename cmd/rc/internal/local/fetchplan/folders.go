@@ -47,6 +47,8 @@ func (p *planner) planFolder(name string, members []int) Folder {
 		folder = p.judgeFolder(name, results)
 		if p.Job.Force && folder.Diverted == "" {
 			p.planDisplacements(name, results)
+		} else if p.Job.Backup && folder.Diverted == "" {
+			p.displaceOlder(name, results)
 		}
 	}
 	p.plan.Folders = append(p.plan.Folders, folder)
@@ -85,7 +87,7 @@ func (p *planner) judgeFolder(name string, results []Result) Folder {
 			conflicts = append(conflicts, p.conflictsOf(r)...)
 		}
 	}
-	if len(conflicts) > 0 && !p.Job.Force {
+	if len(conflicts) > 0 && !p.Job.Force && !p.Job.Backup {
 		return Folder{Name: name, Diverted: p.whyForeign(conflicts[0]), Cause: conflicts[0]}
 	}
 	if awaited := p.unfetchedSource(name, results); awaited != "" {

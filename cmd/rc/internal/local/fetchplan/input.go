@@ -55,6 +55,7 @@ type Job struct {
 	Mirror  bool
 	Volume  bool // the results are the files of an output volume
 	Force   bool // move conflicting local files aside
+	Backup  bool // resolve each conflict in favor of the newer version, and keep the other aside
 
 	Ended bool
 	Lost  bool // its host failed, so a missing file does not prove a deletion
@@ -152,6 +153,9 @@ type Entry struct {
 	// Backup is set for a checkpoint file that was downloaded from a volume. A result replaces such
 	// a file only if Result.Named is set, or if Result.Extends shows that it only appends data.
 	Backup bool
+	// Newer is set if a later job wrote the entry, or the user changed it after the submission. It is
+	// only needed for Job.Backup.
+	Newer bool
 }
 
 // Download is the version of a file that rc last wrote.

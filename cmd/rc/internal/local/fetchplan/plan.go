@@ -40,6 +40,7 @@ const (
 	NotSent       Reason = "the job did not have this version"
 	Protected     Reason = "controls what rc sends"
 	Backup        Reason = "backup of a large file"
+	Newer         Reason = "newer than the result"
 	SplitDatabase Reason = "would mix a database and a journal"
 	NotAnOutput   Reason = "not an untracked output"
 	Unrelated     Reason = "not known to be from a competing run"
@@ -62,7 +63,8 @@ type Step struct {
 	Folder string // only with --mirror
 	Action Action
 	Reason Reason
-	// The remaining fields are set for Write and SaveAlongside.
+	// The remaining fields are set for Write and SaveAlongside. With the reason Newer, To is "", and the
+	// result goes where displaced files go.
 	To       string
 	Diverted bool // To is under the directory named after the job
 	Result   int  // index in Input.Results
