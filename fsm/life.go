@@ -140,6 +140,9 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	}
 	row.ProgramMissing, row.GPU, row.Background = b.ProgramMissing, b.GPU, clip(b.Background)
 	row.Used, row.CredentialHash = boundedUse(b.Used, len(row.Devices)), nil
+	if b.OutsideModel.Valid() {
+		row.OutsideModel = b.OutsideModel
+	}
 	setDirectory(&row, b.Directory)
 	setUsedImage(&row, b.UsedImage)
 	setOutput(&row, b)

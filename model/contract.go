@@ -234,6 +234,8 @@ type Outcome struct {
 	SetupFailed bool `cbor:"832,keyasint,omitempty"`
 	// DiskFull: the program failed while a disk that it writes to was full. Reason says which one.
 	DiskFull bool `cbor:"1370,keyasint,omitempty"`
+	// OutsideModel is set if the job has written a model beside its project.
+	OutsideModel *OutsideModel `cbor:"1700,keyasint,omitempty"`
 }
 
 // Fault is a problem that removes a device from the pool until an operator has checked it, or until

@@ -30,6 +30,8 @@ type Work struct {
 	BoundTo    string     `json:"bound_to,omitempty"`
 	BoundSince *time.Time `json:"bound_since,omitempty"`
 	Notes      []WorkNote `json:"notes,omitempty"`
+	// OutsideModel is set if the job has written a model beside its project. Only the owner sees it.
+	OutsideModel *model.OutsideModel `json:"outside_model,omitempty"`
 
 	// Served is set if results that the controllers lack are sent directly from the host that has
 	// them to the jobs that need them. A failed upload (Unsaved) then does not force those jobs to

@@ -24,8 +24,9 @@ const mountTimeout = 2 * time.Second
 var killMountLost = model.Kill{Reason: "its project path was replaced on the host", Cause: model.KillByHost}
 
 // watchMount keeps the job's directory mounted at the project's path. Call finish after the job's
-// output has ended: it releases the mount point and appends any warnings.
-func (s *supervisor) watchMount(job proc.ID) (finish func(*spool.Writer)) {
+// output has ended: it releases the mount point and appends any warnings. It returns the result of
+// reportNeighbors.
+func (s *supervisor) watchMount(job proc.ID) (finish func(*spool.Writer) *model.OutsideModel) {
 	m := s.mount.Swap(nil)
 	if m == nil {
 		return s.reportNeighbors
@@ -39,7 +40,7 @@ func (s *supervisor) watchMount(job proc.ID) (finish func(*spool.Writer)) {
 		m.Close()
 		done <- warning
 	}()
-	return func(writer *spool.Writer) {
+	return func(writer *spool.Writer) *model.OutsideModel {
 		cancel()
 		select {
 		case warning := <-done:
@@ -49,9 +50,10 @@ func (s *supervisor) watchMount(job proc.ID) (finish func(*spool.Writer)) {
 					_, _ = io.WriteString(output, "rc: "+oneLine(line)+"\n") // never fails
 				}
 			}
-			s.reportNeighbors(writer)
+			return s.reportNeighbors(writer)
 		case <-time.After(mountTimeout):
 			s.log.Warn("the project's path does not respond; leaving its mount point")
+			return nil
 		}
 	}
 }

@@ -204,7 +204,7 @@ func (s *supervisor) supervise(started func()) Result {
 	if err := p.backlog.Finish(filepath.Join(s.dir, tailName+roomSuffix)); err != nil {
 		s.log.Error("failed to store the last output", "err", err)
 	}
-	finishMount(writer)
+	result.OutsideModel = finishMount(writer)
 	s.reportTempModels(writer)
 	s.adviseOnContainer(writer, result)
 	s.writeLastLine(result)

@@ -59,6 +59,9 @@ func wireWork(who auth.Identity, ranks []*model.Job) *wire.Work {
 			out.Hosts = append(out.Hosts, w.Run.Host)
 		}
 		out.Uploading = out.Uploading || j.Uploading()
+		if j.OwnedBy(who.Scope, "") {
+			out.OutsideModel = cmp.Or(out.OutsideModel, j.OutsideModel)
+		}
 		if out.Unsaved == "" && !w.Current() {
 			out.Unsaved, out.UnsavedText = w.Unsaved.String(), w.Unsaved.Text()
 		}

@@ -102,7 +102,7 @@ var fieldLevels = map[string]uint32{
 	"Outcome.DiskFull": 10,
 	"JobSpec.Umask":    11,
 
-	"JobSpec.PrivateGroup": 12,
+	"JobSpec.PrivateGroup": 12, "Outcome.OutsideModel": 12,
 
 	"JobSpec.VRAMBytes": 11, "AgentRegister.Parts": 11, "AgentRegister.OnlyParts": 11, "DeviceSpec.FormerParts": 11,
 

@@ -215,6 +215,7 @@ var additions = levelTable{
 	reportAt(LevelImageOptions, func(b *JobStart) bool { return b.UsedImage != nil }, func(b *JobStart) { b.UsedImage = nil }),
 
 	reportAt(levelMissingPaths, func(b *JobFinish) bool { return hasMissing(b.Prepared) }, func(b *JobFinish) { b.Prepared = withoutMissing(*b.Prepared) }),
+	reportAt(levelOutsideModel, func(b *JobFinish) bool { return b.OutsideModel != nil }, func(b *JobFinish) { b.OutsideModel = nil }),
 	reportAt(levelDiskFull, func(b *JobFinish) bool { return b.DiskFull }, func(b *JobFinish) { b.DiskFull = false }),
 	reportAt(LevelSetup, func(b *JobFinish) bool { return b.SetupFailed }, func(b *JobFinish) { b.SetupFailed = false }),
 	reportAt(LevelServed, func(b *JobFinish) bool { return b.FetchFault != nil }, func(b *JobFinish) { b.FetchFault = nil }),

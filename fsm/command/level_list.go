@@ -86,4 +86,9 @@ const (
 	// LevelPausedUsers makes jobs wait while unfetched results fill a host's disk, and ends
 	// model.Work.LastResort.
 	LevelPausedUsers = 11
+
+	// Level 12 keeps jobs from running with other code or data than the submitter expects.
+
+	// levelOutsideModel adds Outcome.OutsideModel.
+	levelOutsideModel = 12
 )
