@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"rcd/cmd/rc/internal/cli/human"
@@ -59,6 +60,22 @@ func TestLatestStartIsPrintedAgainOnlyAfterAChange(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	q.update(&wire.JobView{QueuePosition: 1}) // from a controller of the ancestor
+}
+
+func TestABriefWaitWithoutAnEstimateIsNotExplained(t *testing.T) {
+	for wait, want := range map[time.Duration]string{briefWait / 2: "", 2 * briefWait: "rc: It is busy; no estimated start\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			var out bytes.Buffer
+			update, stop := (&queueReporter{emit: printTo(&out)}).patiently()
+			update(&wire.JobView{Waiting: &wire.Waiting{Reasons: []wire.WaitReason{{Code: wire.WaitDeviceBusy, Message: "It is busy."}}}})
+			time.Sleep(wait)
+			stop()
+			time.Sleep(time.Minute)
+			if out.String() != want {
+				t.Errorf("after %v: got %q, want %q", wait, &out, want)
+			}
+		})
+	}
 }
 
 // In this case the reason alone is sufficient.

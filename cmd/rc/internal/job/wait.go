@@ -25,7 +25,9 @@ func (r *Tracker) WaitInQueue() error {
 	ctx, cancel := r.queueContext()
 	defer cancel()
 	reporter := queueReporter{emit: r.emit, target: r.Target}
-	job, err := r.Client.WatchQueued(ctx, r.Job.ID, reporter.update)
+	update, stop := reporter.patiently()
+	job, err := r.Client.WatchQueued(ctx, r.Job.ID, update)
+	stop()
 	switch {
 	case err == nil:
 		r.Job = job
@@ -77,7 +79,9 @@ func (r *Tracker) AwaitEnd() error {
 // WatchQueued waits until any job has left the queue, and reports why it waits.
 func (c Cluster) WatchQueued(ctx context.Context, job *wire.Job) (*wire.Job, error) {
 	reporter := queueReporter{emit: c.emit, target: describe.Requested(job)}
-	return c.Client.WatchQueued(ctx, job.ID, reporter.update)
+	update, stop := reporter.patiently()
+	defer stop()
+	return c.Client.WatchQueued(ctx, job.ID, update)
 }
 
 // Waiter waits for jobs, one after the other. It never stops one.
@@ -109,17 +113,21 @@ func (w *Waiter) Wait(ctx context.Context) error {
 	}
 	for i, view := range w.Seen {
 		reporter := queueReporter{emit: w.emit, target: describe.Requested(&view.Job)}
+		update, stop := reporter.patiently()
 		var contact contactReporter
 		var attempts attemptReporter
 		err := w.watch(ctx, w.Client, view.Job.ID, func(view *wire.JobView) bool {
 			w.Seen[i] = view
 			if view.Job.State == "queued" && len(w.Seen) == 1 {
-				reporter.update(view) // these messages do not contain the job ID
+				update(view) // these messages do not contain the job ID
+			} else {
+				stop()
 			}
 			contact.update(w.Cluster, view)
 			attempts.update(w.emit, &view.Job)
 			return w.arrived(&view.Job)
 		})
+		stop()
 		if err != nil {
 			return err
 		}

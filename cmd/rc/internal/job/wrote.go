@@ -48,10 +48,10 @@ func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) su
 	return c.wroteText(ctx, "array "+list.Array.ID, list.Array.ID, ran)
 }
 
-// jobsOf converts array members to jobs in which only ID, State and Work are set.
+// jobsOf converts array members to jobs in which only ID, State, Work and SetupFailed are set.
 func jobsOf(list *wire.ArrayMembers) (jobs []wire.Job) {
 	for _, m := range list.Members {
-		jobs = append(jobs, wire.Job{ID: m.JobID, State: m.State, Work: m.Work})
+		jobs = append(jobs, wire.Job{ID: m.JobID, State: m.State, Work: m.Work, SetupFailed: m.SetupFailed})
 	}
 	return jobs
 }
@@ -73,7 +73,7 @@ func (c Cluster) addSizes(ctx context.Context, jobs []wire.Job, wait time.Durati
 func HasRun(job wire.Job) bool { return len(describe.LastHosts(&job)) > 0 && !job.Work.Gone() }
 
 func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.Job) suggest.Message {
-	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !HasRun(job) })
+	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !HasRun(job) || job.SetupFailed })
 	counted := jobs[:min(len(jobs), maxCounted)]
 	c.addSizes(ctx, counted, countWait)
 	var files, bytes int64
