@@ -67,12 +67,16 @@ func (r *Tracker) checkChanges(changes []change) error {
 			}
 		}
 	}
-	how := "add --ignore-changes"
-	if r.Tool {
-		how = `add "ignore_changes":true`
-	}
-	steps := slices.Concat(harmless, others, suggest.AdviceList("Submit anyway, and ignore these changes from now on: "+how))
+	steps := slices.Concat(harmless, others, suggest.AdviceList("Submit anyway, and ignore these changes from now on: "+r.ignoreOption()))
 	return &failure.State{Exit: failure.ExitUsage, Code: CodeFilesDiffer, Text: strings.Join(texts, "; "), Steps: steps}
+}
+
+// ignoreOption says how to set IgnoreChanges.
+func (r *Tracker) ignoreOption() string {
+	if r.Tool {
+		return `add "ignore_changes":true`
+	}
+	return "add --ignore-changes"
 }
 
 // ignoredPath returns the file that marks a change as ignored, and lists the IDs of its parts, or ""
