@@ -39,7 +39,6 @@ var layers = map[string]int{
 	"cmd/rc/internal/cli/table":     5,
 	"cmd/rc/internal/cli/term":      4,
 
-	"cmd/rc/internal/local/checkpoint":   1,
 	"cmd/rc/internal/local/envfile":      1,
 	"cmd/rc/internal/local/fetchplan":    5,
 	"cmd/rc/internal/local/ledger":       7,

@@ -73,7 +73,7 @@ func TestOnlyJobsThatChangedFilesAreListedAsUnfetched(t *testing.T) {
 		t.Errorf("want no warning about jobs that wrote nothing, got: %s", out)
 	}
 	id := u.must("id=$(rc run --detach rm out/step); rc wait $id >&2; echo $id")
-	u.must(u.says(2, "rc run true", id+` deleted "out/step"`+overwriteStep))
+	u.must(u.says(2, "rc run true", id+` deleted "out/step"`+fetchStep))
 }
 
 func TestADownloadLeavesNoSecondCopyOnItsHost(t *testing.T) {

@@ -12,7 +12,7 @@ func TestOnePastedCommandResolvesAConflict(t *testing.T) {
 	u.says(0, "rc run --explain", id+" --force")
 	u.says(0, "rc run --each n=1 true", warning)
 	u.says(2, "rc fetch "+id+" out --force", "cannot be combined")
-	command := u.says(2, "rc run cat out/step", "its results are in "+id+"/"+overwriteStep)
+	command := u.says(2, "rc run cat out/step", "its results are in "+id+"/"+fetchStep)
 
 	c.MustRC("settings", "max_finished", "1")
 	c.Eventually("the job to leave the history", func() error {

@@ -50,7 +50,7 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.says(127, "rc run ./missing", "the host lacks this file")
 
 	id := u.must("id=$(rc run --detach sh step); rc wait $id >&2; echo $id")
-	u.must(u.says(2, "rc run true", id+` replaced "out/step"`+overwriteStep))
+	u.must(u.says(2, "rc run true", id+` replaced "out/step"`+fetchStep))
 	u.wants("rc again "+id+" --mirror; rc again last --resume; cat out/step", "5\n6\n6")
 	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)ignored generated files are not sent to job arrays: out/.*\n1\n`)
 	u.says(0, "rc run --each n=1 true", `^rc: array a-`) // the rule is explained once
@@ -89,7 +89,7 @@ func TestAMirrorRemindsOfAnEarlyFetchUntilItsFilesAreCompared(t *testing.T) {
 	if out := u.says(0, compare+" out; rc run cat out/step", `(?s).*already here.*\n1\n.*`); strings.Contains(out, "not see") {
 		t.Errorf("want no reminder, got: %s", out)
 	}
-	fetch := u.says(2, fmt.Sprintf(fetchEarly, 2, "echo 7 >../late; rc cp ../late $id:out/step"), `replaced "out/step"`+overwriteStep)
+	fetch := u.says(2, fmt.Sprintf(fetchEarly, 2, "echo 7 >../late; rc cp ../late $id:out/step"), `replaced "out/step"`+fetchStep)
 	u.wants(fetch+"; rc run cat out/step", "7")
 }
 

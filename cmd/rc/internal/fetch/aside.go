@@ -148,6 +148,9 @@ func (t *transfer) explain(f fetchplan.Folder) suggest.Message {
 		return suggest.Textf("your %s is in the way", cause).With(force)
 	case fetchplan.OtherRun:
 		other := t.record.Outputs[f.Cause].By.ID
+		if t.input.Job.Before(t.record.Outputs[f.Cause].By) {
+			return suggest.Textf("%s is from the later job %s", cause, other).With(force.Labeled("To go back to the results of " + t.id))
+		}
 		if t.job.Repeats != "" {
 			return suggest.Textf("%s is from %s, and the rerun started with older files", cause, other).
 				With(suggest.RC("Rerun with the current ones", "again", t.id, "--mirror"), force)

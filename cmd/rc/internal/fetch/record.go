@@ -7,9 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/checkpoint"
 )
 
 // This file updates the project's mirror.Record during a fetch.
@@ -27,6 +29,7 @@ func (t *transfer) deliverMirrored(ctx context.Context, record *mirror.Record) e
 	}
 	plan = t.apply(plan)
 	t.recordOutcome(plan, gone)
+	t.markContinued(ctx, plan)
 	t.reportFolders(plan)
 	slices.Sort(t.report.Deleted)
 	expireTrash(t.to.root, time.Now())
@@ -76,6 +79,9 @@ func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 	progress := t.record.Jobs[self.Job]
 	progress.Failed = t.ended && !t.succeeded
 	progress.Bundle = t.bundleID()
+	if t.attempt != nil && t.attempt.Work != nil {
+		progress.OutsideModel = t.attempt.Work.OutsideModel
+	}
 	t.record.Jobs[self.Job] = progress
 	return t.record.Save()
 }
@@ -160,6 +166,26 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 		progress.Fetched = true
 	}
 	t.record.Jobs[t.input.Job.Job] = progress
+}
+
+// markContinued records which unfetched jobs this job's models supersede, so that rc stops suggesting them.
+func (t *transfer) markContinued(ctx context.Context, plan fetchplan.Plan) {
+	wroteModel := slices.ContainsFunc(t.results, func(r *result) bool { return checkpoint.IsWeights(r.name, r.Bytes) })
+	hasConflict := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Diverted != "" && !f.Behind })
+	if len(t.sources) == 0 || !t.ended || !wroteModel || hasConflict {
+		return
+	}
+	var candidates []mirror.Job
+	for j, progress := range t.record.Jobs {
+		if !progress.Fetched && !progress.Continued {
+			candidates = append(candidates, j)
+		}
+	}
+	for _, j := range job.Continues(ctx, t.owner, t.job, candidates) {
+		progress := t.record.Jobs[j]
+		progress.Continued = true
+		t.record.Jobs[j] = progress
+	}
 }
 
 // leftOutdated returns an output that was not requested, although the job changed it and this fetch

@@ -196,33 +196,33 @@ func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	return l.finish(r, q)
 }
 
-// ChangedPaths returns the files that a job wrote, and with --mirror those that it deleted. Each
-// path maps to its modification time, which is zero for a deletion. c must identify itself as the
-// job's owner. Results that no longer exist are omitted, and any other gap in the list is an error.
-func ChangedPaths(ctx context.Context, c *client.Client, id string) (map[string]time.Time, error) {
+// ChangedPaths returns the files that a job wrote, and with --mirror those that it deleted. paths
+// has their modification times, which are zero for deletions. c must identify itself as the job's
+// owner. Results that no longer exist are omitted, and any other gap in the list is an error.
+func ChangedPaths(ctx context.Context, c *client.Client, id string) (paths map[string]time.Time, sizes map[string]int64, _ error) {
 	view, err := c.JobView(ctx, id)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	list, err := OfJob(ctx, c, view, Query{Path: ".", Deleted: view.Job.Mirror != nil})
 	switch {
 	case err != nil && failure.CodeOf(err) == failure.ExitNotFound:
-		return nil, nil
+		return nil, nil, nil
 	case err != nil:
-		return nil, err
+		return nil, nil, err
 	case list.unreached != "":
-		return nil, errors.New(list.unreached)
+		return nil, nil, errors.New(list.unreached)
 	}
-	paths := map[string]time.Time{}
+	paths, sizes = map[string]time.Time{}, map[string]int64{}
 	if view.Job.Mirror != nil {
 		for _, name := range list.Deleted {
 			paths[name] = time.Time{}
 		}
 	}
 	for _, f := range list.Files {
-		paths[f.Path] = f.Modified
+		paths[f.Path], sizes[f.Path] = f.Modified, f.Bytes
 	}
-	return paths, nil
+	return paths, sizes, nil
 }
 
 func ofJob(ctx context.Context, c *reader, view *wire.JobView, q Query) (*List, error) {

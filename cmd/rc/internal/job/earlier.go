@@ -39,11 +39,13 @@ type earlierJob struct {
 	Dir  string
 	Sent time.Time
 	// Request is the request ID of the submission, if it was on this machine.
-	Request string
-	Run     runDigest
+	Request      string
+	Run          runDigest
+	OutsideModel *model.OutsideModel
 
-	// Changed is the result of files.ChangedPaths, once listChanges has succeeded.
+	// Changed and Sizes are the results of files.ChangedPaths, once listChanges has succeeded.
 	Changed map[string]time.Time
+	Sizes   map[string]int64
 
 	state *wire.Job // nil if the job comes from the cache, or is not in the cluster's history
 }
@@ -57,6 +59,9 @@ func earlierJobOf(state *wire.Job) *earlierJob {
 	}
 	if state.Resume != "" {
 		j.Sources = append(slices.Clip(j.Sources), state.Resume)
+	}
+	if state.Work != nil {
+		j.OutsideModel = state.Work.OutsideModel
 	}
 	if state.Bundle != nil {
 		j.Bundle = state.Bundle.ID
@@ -84,7 +89,7 @@ func (r *Tracker) lookUp(ctx context.Context, id mirror.Job) (*wire.Job, error) 
 // listChanges sets the Changed field of a finished job whose state is known.
 func (r *Tracker) listChanges(ctx context.Context, j *earlierJob) error {
 	if cached := r.cachedJob(j.Job, cacheListed); cached != nil {
-		j.Changed = cached.Changed
+		j.Changed, j.Sizes = cached.Changed, cached.Sizes
 		return nil
 	}
 	ctx, cancel := overload.WithTimeout(ctx, listingTimeout)
@@ -93,11 +98,10 @@ func (r *Tracker) listChanges(ctx context.Context, j *earlierJob) error {
 		// Hosts list results only for their owner.
 		owner := r.Client.With(r.Config.WithDefaults(client.Options{Submitter: j.state.Submitter}))
 		defer owner.Close()
-		changed, err := files.ChangedPaths(ctx, owner, j.ID)
-		if err != nil {
+		var err error
+		if j.Changed, j.Sizes, err = files.ChangedPaths(ctx, owner, j.ID); err != nil {
 			return err
 		}
-		j.Changed = changed
 	}
 	r.cacheJob(j, cacheListed)
 	return nil
@@ -119,17 +123,12 @@ func (r *Tracker) mayHaveResults(ctx context.Context, j *wire.Job) bool {
 	return !onHosts.Unchanged && onHosts.State != wire.ResultsDeleted
 }
 
-// isSource reports whether --from can provide a job's results without further flags.
-func isSource(state *wire.Job) bool {
-	return state != nil && !state.NoResults && (!client.Terminal(state) || state.State == model.JobSucceeded.String())
-}
-
 // cacheKind is what the cache knows about a job. It is a part of the file's name.
 type cacheKind string
 
 const (
 	cacheFinished cacheKind = "finished" // the job has finished, but its changes are unknown
-	cacheListed   cacheKind = "changes"  // earlierJob.Changed is complete
+	cacheListed   cacheKind = "listed"   // earlierJob.Changed is complete
 )
 
 // jobCachePath returns the cache file of a job, or "". It expires with the job's origin. The name

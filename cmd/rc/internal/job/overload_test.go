@@ -156,7 +156,7 @@ func TestChecksOfFilesFailAfterALongOverload(t *testing.T) {
 
 func TestSkippedChecksOfFilesAreReported(t *testing.T) {
 	for id, check := range map[string]func(*Tracker){
-		"j-1": func(r *Tracker) { r.nameUnfetched([]openJob{{Job: mirror.Job{ID: "j-1"}}}) },
+		"j-1": func(r *Tracker) { r.nameUnfetched(client.SubmitOptions{}, []openJob{{Job: mirror.Job{ID: "j-1"}}}) },
 		"a-1": (*Tracker).checkRepeatedArray,
 		"j-2": func(r *Tracker) { r.warnOfUnsavedVolumes(r.ctx, "j-2") },
 	} {

@@ -4,20 +4,22 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/describe"
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/worktree"
 	"rcd/wire"
 )
 
 // This file refuses a job that would read a generated file which an earlier job has replaced, or
-// may replace before the job starts.
+// may replace before the job starts. A model that an earlier job has added counts too, because
+// programs often choose the newest checkpoint in a directory.
 
 const (
 	// parallelLookups is well below a host's limit of 32 file transfers, which all users share.
@@ -29,11 +31,56 @@ const (
 // replacement lists the files of an upload that an earlier job has made outdated.
 type replacement struct {
 	*earlierJob
-	names []string // sorted
+	names []string // replaced or deleted files, sorted
+	added []string // models that the upload lacks, sorted
 	// unlisted is why the job's results could not be listed. names then has all files that the job had.
-	unlisted error
-	aside    bool // the job's versions are in a directory such as j-12/
-	remains  bool // the cluster still has the results
+	unlisted  error
+	aside     bool // the job's versions are in a directory such as j-12/
+	remains   bool // the cluster still has the results
+	continued bool // see markContinued
+}
+
+// search has what checkEarlier knows about the new job. Lookups use it concurrently.
+type search struct {
+	*upload
+	inputs []string
+	loop   submitLoop
+	// folders, unless nil, has the only top-level directories in which an added model counts.
+	folders map[string]bool
+	outside sync.Map // from mirror.Job to *model.OutsideModel
+}
+
+func (r *Tracker) newSearch(o client.SubmitOptions, u *upload, all []mirror.Job) *search {
+	s := &search{upload: u, inputs: u.inputs(), loop: r.currentLoop(o, all)}
+	// Arrays and jobs without --mirror do not receive ignored files, so a fetch might change nothing.
+	if u.record == nil || r.Members != nil {
+		s.folders = u.modelFolders()
+	}
+	return s
+}
+
+// mayMissModelsOf reports whether it matters which models j has added.
+func (s *search) mayMissModelsOf(j *earlierJob) bool {
+	receivesModels := s.folders == nil || len(s.folders) > 0
+	return s.tree != nil && receivesModels && !s.loop.isIndependentOf(j)
+}
+
+// missedModels returns the models that a listed job has added, and that the new job may need.
+func (s *search) missedModels(j *earlierJob) []string {
+	if !s.mayMissModelsOf(j) {
+		return nil
+	}
+	return slices.DeleteFunc(s.addedBy(j), func(name string) bool { return s.folders != nil && !s.folders[mirror.FolderOf(name, false)] })
+}
+
+// isUnaffectedBy reports whether a listed job has changed nothing that the new job may need.
+func (s *search) isUnaffectedBy(j *earlierJob) bool {
+	return j.Changed == nil || len(s.replacedBy(j, s.inputs))+len(s.missedModels(j)) == 0
+}
+
+// needsListingOf reports whether a finished job may have changed something that the new job may need.
+func (s *search) needsListingOf(j *earlierJob) bool {
+	return !s.loop.includes(j) && (s.mayMissModelsOf(j) || len(s.couldBeReplacedBy(j, s.inputs)) > 0)
 }
 
 // checkSynced checks a tree that is sent without --mirror.
@@ -92,14 +139,11 @@ func (r *Tracker) checkReusedUpload(o client.SubmitOptions) error {
 // checkEarlier records the changes that earlier jobs cause. all lists the project's jobs, and open
 // those that may be unfetched, oldest first. states has the jobs that were already read, or is nil.
 func (r *Tracker) checkEarlier(ctx context.Context, o client.SubmitOptions, u *upload, all, open []mirror.Job, states map[mirror.Job]*wire.Job) error {
-	inputs := u.inputs()
-	if len(inputs) == 0 {
-		return nil
-	}
-	loop := r.currentLoop(o, all)
+	s := r.newSearch(o, u, all)
+	u.unfetched = open
 	if states == nil {
 		var err error
-		open = slices.DeleteFunc(slices.Clone(open), func(id mirror.Job) bool { return r.isKnownHarmless(u, inputs, id, loop) })
+		open = slices.DeleteFunc(slices.Clone(open), func(id mirror.Job) bool { return r.isKnownHarmless(s, id) })
 		if open, states, err = r.readMany(ctx, open, len(all)); err != nil {
 			return err
 		}
@@ -111,11 +155,11 @@ func (r *Tracker) checkEarlier(ctx context.Context, o client.SubmitOptions, u *u
 		slots <- struct{}{}
 		lookups.Go(func() {
 			defer func() { <-slots }()
-			found[i], errs[i] = r.findReplacement(ctx, u, inputs, id, states[id], loop)
+			found[i], errs[i] = r.findReplacement(ctx, s, id, states[id])
 		})
 	}
 	lookups.Wait()
-	aside, err := r.findAside(ctx, u, inputs)
+	aside, err := r.findAside(ctx, s)
 	if err := cmp.Or(cmp.Or(errs...), err); err != nil {
 		return err
 	}
@@ -124,20 +168,36 @@ func (r *Tracker) checkEarlier(ctx context.Context, o client.SubmitOptions, u *u
 	if slices.ContainsFunc(found, func(f *replacement) bool { return f.Request != "" && f.Request == o.RequestID }) {
 		return nil
 	}
+	continued := sync.OnceValue(func() []mirror.Job { return r.continuedBySources(ctx, o, u.unfetched) })
+	for _, f := range found {
+		isRecorded := u.record != nil && u.record.Jobs[f.Job].Continued
+		if isRecorded || slices.Contains(continued(), f.Job) {
+			f.markContinued(u)
+		} else if len(f.added) > 0 && r.repeatsLoop(ctx, s.loop, f.earlierJob, all) {
+			f.added = nil
+		}
+	}
 	if found, err = r.withoutSuperseded(ctx, o, found); err != nil {
 		return err
 	}
 	r.addChanges(r.describeReplacements(o, u, found))
+	if err := r.checkOutsideModels(ctx, o, s); err != nil {
+		return err
+	}
 	return r.checkAwaited(ctx, o, u)
 }
 
-// isKnownHarmless reports whether the cache shows that a finished job has replaced none of inputs.
-func (r *Tracker) isKnownHarmless(u *upload, inputs []string, id mirror.Job, loop submitLoop) bool {
+// isKnownHarmless reports whether the cache shows that a finished job does not affect the new one.
+func (r *Tracker) isKnownHarmless(s *search, id mirror.Job) bool {
 	if j := r.cachedJob(id, cacheListed); j != nil {
-		return j.Changed == nil || len(u.replacedBy(j, inputs)) == 0
+		s.addOutsideModel(j)
+		return s.isUnaffectedBy(j)
 	}
 	j := r.cachedJob(id, cacheFinished)
-	return j != nil && (loop.includes(j) || len(u.couldBeReplacedBy(j, inputs)) == 0)
+	if j != nil {
+		s.addOutsideModel(j)
+	}
+	return j != nil && !s.needsListingOf(j)
 }
 
 // readMany avoids a request for each job of a large sweep. It returns jobs without those that are
@@ -179,10 +239,10 @@ func (r *Tracker) latestJobs(ctx context.Context, pages int) (map[mirror.Job]*wi
 	return states, err
 }
 
-// findReplacement returns which of inputs a job has replaced, or nil. state is the job's state if
-// it was already read.
-func (r *Tracker) findReplacement(ctx context.Context, u *upload, inputs []string, id mirror.Job, state *wire.Job, loop submitLoop) (_ *replacement, err error) {
-	if cached := r.cachedJob(id, cacheListed); cached != nil && (cached.Changed == nil || len(u.replacedBy(cached, inputs)) == 0) {
+// findReplacement returns what a job has made outdated, or nil. state is the job's state if it was
+// already read.
+func (r *Tracker) findReplacement(ctx context.Context, s *search, id mirror.Job, state *wire.Job) (_ *replacement, err error) {
+	if cached := r.cachedJob(id, cacheListed); cached != nil && s.isUnaffectedBy(cached) {
 		return nil, nil
 	}
 	if state == nil {
@@ -198,8 +258,8 @@ func (r *Tracker) findReplacement(ctx context.Context, u *upload, inputs []strin
 		return nil, nil
 	}
 	j := earlierJobOf(state)
-	had := u.couldBeReplacedBy(j, inputs)
-	if len(had) == 0 || loop.includes(j) {
+	s.addOutsideModel(j)
+	if !s.needsListingOf(j) {
 		r.cacheJob(j, cacheFinished)
 		return nil, nil
 	}
@@ -207,40 +267,45 @@ func (r *Tracker) findReplacement(ctx context.Context, u *upload, inputs []strin
 		r.cacheJob(j, cacheListed)
 		return nil, nil
 	}
+	had := s.couldBeReplacedBy(j, s.inputs)
 	switch err := r.listChanges(ctx, j); {
 	case ctx.Err() != nil, failure.IsOverload(err):
 		return nil, cmp.Or(err, context.Cause(ctx))
 	case err != nil:
-		return &replacement{earlierJob: j, names: u.everWritten(had), unlisted: err}, nil
+		return &replacement{earlierJob: j, names: s.everWritten(had), unlisted: err}, nil
 	case j.Changed == nil:
 		return nil, nil
 	}
-	return &replacement{earlierJob: j, names: u.replacedBy(j, had), remains: true}, nil
+	return &replacement{earlierJob: j, names: s.replacedBy(j, had), added: s.missedModels(j), remains: true}, nil
 }
 
-// findAside returns the inputs whose newer versions a fetch has set aside because of a conflict.
-func (r *Tracker) findAside(ctx context.Context, u *upload, inputs []string) (found []*replacement, err error) {
-	if u.record == nil || r.Files == "" {
+// findAside returns the newer versions and added models that a fetch has set aside because of a conflict.
+func (r *Tracker) findAside(ctx context.Context, s *search) (found []*replacement, err error) {
+	if s.record == nil || r.Files == "" {
 		return nil, nil
 	}
-	for id, aside := range u.record.Aside {
-		if !aside.Complete || u.record.Jobs[id].NeedsReminder() {
+	for id, aside := range s.record.Aside {
+		if !aside.Complete || s.record.Jobs[id].NeedsReminder() {
 			continue
 		}
-		j := &earlierJob{Job: id, Bundle: aside.Bundle, Sources: aside.Sources, Changed: u.record.ChangesAside(id)}
+		j := &earlierJob{Job: id, Bundle: aside.Bundle, Sources: aside.Sources}
+		j.Changed, j.Sizes = s.record.ChangesAside(id)
 		f := &replacement{earlierJob: j, aside: true}
-		for _, name := range inputs {
-			if _, changed := j.Changed[name]; changed && u.had(j, name) {
+		for _, name := range s.inputs {
+			if _, changed := j.Changed[name]; changed && s.had(j, name) {
 				f.names = append(f.names, name)
 			}
 		}
-		if f.names == nil {
+		if f.names == nil && len(s.addedBy(j)) == 0 {
 			continue
 		}
 		if j.state, err = r.lookUp(ctx, id); err != nil {
 			return nil, err
 		}
-		f.remains = j.state != nil && r.mayHaveResults(ctx, j.state)
+		if j.state != nil {
+			j.Run, f.remains = earlierJobOf(j.state).Run, r.mayHaveResults(ctx, j.state)
+		}
+		f.added = s.missedModels(j)
 		found = append(found, f)
 	}
 	return found, nil
@@ -253,31 +318,26 @@ func (r *Tracker) withoutSuperseded(ctx context.Context, o client.SubmitOptions,
 	slices.SortFunc(found, func(a, b *replacement) int { return a.Compare(b.Job) })
 	sources, known := r.sources(o), map[string]*earlierJob{}
 	settled := map[string]bool{}
+	var failed error
 	for _, f := range slices.Backward(found) {
-		var names []string
-		for _, name := range f.names {
-			ids := sourcesOf(name, sources)
-			if settled[name] || slices.Contains(ids, f.ID) {
-				settled[name] = true
-				continue
-			}
-			provided, err := r.provides(ctx, ids, name, known)
-			if err != nil {
-				return nil, err
-			}
-			if !provided {
-				names = append(names, name)
-			}
+		isSettled := func(name string) bool {
+			ids, wasSettled := sourcesOf(name, sources), settled[name]
 			settled[name] = true
+			if wasSettled || slices.Contains(ids, f.ID) || failed != nil {
+				return true
+			}
+			var provided bool
+			provided, failed = r.provides(ctx, ids, name, f.continued, known)
+			return provided
 		}
-		f.names = names
+		f.names, f.added = slices.DeleteFunc(f.names, isSettled), slices.DeleteFunc(f.added, isSettled)
 	}
-	return slices.DeleteFunc(found, func(f *replacement) bool { return f.names == nil }), nil
+	return slices.DeleteFunc(found, func(f *replacement) bool { return len(f.names)+len(f.added) == 0 }), failed
 }
 
 // provides reports whether one of the source jobs has a version of a file, or may still write one.
-// known caches the jobs.
-func (r *Tracker) provides(ctx context.Context, ids []string, name string, known map[string]*earlierJob) (bool, error) {
+// With orLater, another checkpoint of its series suffices. known caches the jobs.
+func (r *Tracker) provides(ctx context.Context, ids []string, name string, orLater bool, known map[string]*earlierJob) (bool, error) {
 	for _, id := range ids {
 		if describe.IsArrayID(id) { // each member's results go into a directory of their own
 			continue
@@ -294,7 +354,11 @@ func (r *Tracker) provides(ctx context.Context, ids []string, name string, known
 				}
 			}
 		}
-		if j := known[id]; !client.Terminal(j.state) || !j.Changed[name].IsZero() {
+		j := known[id]
+		if !client.Terminal(j.state) || !j.Changed[name].IsZero() {
+			return true, nil
+		}
+		if orLater && slices.ContainsFunc(slices.Collect(maps.Keys(j.Sizes)), func(other string) bool { return seriesOf(other) == seriesOf(name) }) {
 			return true, nil
 		}
 	}

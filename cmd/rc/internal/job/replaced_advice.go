@@ -2,22 +2,15 @@ package job
 
 import (
 	"fmt"
-	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/local/mirror"
-	"rcd/internal/files/worktree"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
-
-// maxBackupPaths limits the files that a backup command names. Beyond that, it names directories.
-const maxBackupPaths = 5
 
 // describeReplacements returns one change for each job. The choices cover all jobs that the user
 // has not ignored, so that following one does not lead to another refusal.
@@ -67,14 +60,14 @@ func (f *replacement) deletes(name string) bool {
 
 func (f *replacement) change() change {
 	c := change{key: fmt.Sprint("results of ", f.Job)}
-	name, verb := f.names[0], "replaced"
-	if at := slices.IndexFunc(f.names, func(name string) bool { return !f.deletes(name) }); at >= 0 {
-		name = f.names[at]
-	} else {
-		verb = "deleted"
+	names, verb, effect := f.names, "deleted", "get your older copy"
+	if replaced := slices.DeleteFunc(slices.Clone(f.names), f.deletes); len(replaced) > 0 {
+		names, verb = replaced, "replaced"
+	} else if len(f.added) > 0 {
+		names, verb, effect = f.added, "added", "not see that"
 	}
-	files := fmt.Sprintf("%q", name)
-	if more := len(f.names) - 1; more > 0 {
+	files := fmt.Sprintf("%q", names[0])
+	if more := len(names) - 1; more > 0 {
 		files += " and " + textfmt.Count(more, "more file")
 	}
 	switch {
@@ -84,102 +77,82 @@ func (f *replacement) change() change {
 	case f.unlisted != nil:
 		c.text = fmt.Sprintf("%s may have replaced %s, and rc cannot check (%s)", f.ID, files, textfmt.Line(failure.Of(f.unlisted).Message.Text))
 	case f.aside:
-		c.text = fmt.Sprintf("%s %s %s, but its results are in %[1]s/, so this job would get your older copy", f.ID, verb, files)
+		c.text = fmt.Sprintf("%s %s %s, but its results are in %[1]s/, so this job would %[4]s", f.ID, verb, files, effect)
 	default:
-		c.text = fmt.Sprintf("%s %s %s, and this job would get your older copy", f.ID, verb, files)
+		c.text = fmt.Sprintf("%s %s %s, and this job would %s", f.ID, verb, files, effect)
 	}
 	return c
 }
 
-// choicesFor returns the ways to give the job the newer files. A fetch overwrites the local
-// version, which may be the only copy, so it is never the first choice without a backup.
+// choicesFor returns the ways to give the job the newer files. It offers --from only if a fetch cannot
+// end the refusal now, because --from also gives the job the other files of those runs.
 func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replacement) []suggest.Step {
 	var ids []string
 	var fetches [][]string
-	// --from may have to wait in the queue, so services, --no-wait and jobs in a hold cannot use it.
-	inherits := r.hold == "" && r.Service == nil && !o.NoWait
-	effect := "overwriting your older copy"
 	for _, f := range found {
-		ids = append(ids, f.ID)
-		// --from adds and replaces files, but deletes none.
-		inherits = inherits && f.remains && isSource(f.state) && !slices.ContainsFunc(f.names, f.deletes)
-		switch {
-		case f.isUnfinished():
-			fetches = append(fetches, []string{"rc", "wait", "--fetch", f.ID})
-		case f.aside || u.conflictsWith(f.earlierJob, f.names):
-			fetches = append(fetches, []string{"rc", "fetch", f.ID, "--force"})
-			effect = "overwriting your older copy and moving conflicting files to .rc/displaced"
-		default:
-			fetches = append(fetches, []string{"rc", "fetch", f.ID})
+		if f.isUnfinished() {
+			fetches = append(fetches, []string{"rc", "wait", f.ID})
 		}
+		ids = append(ids, f.ID)
+	}
+	ids = append(ids, r.heirsOf(u, ids)...)
+	for _, id := range ids {
+		fetches = append(fetches, []string{"rc", "fetch", id, "--backup"})
 	}
 	jobs := strings.Join(ids, ", ")
 	if slices.ContainsFunc(found, func(f *replacement) bool { return f.unlisted != nil }) {
 		jobs += " once the host responds"
 	}
-	fetch := suggest.Sequence("Fetch "+jobs+", "+effect, fetches...)
-	choices := []suggest.Step{suggest.Run("Back up your copy, then fetch "+jobs, r.backupCommand(u, found)...).And(fetch)}
-	if r.again != nil && r.Files == "" { // a fetch would not change the rerun's files
-		choices[0] = choices[0].And(suggest.RC("", "again", r.again.ID, "--mirror"))
-	} else {
-		choices = append(choices, fetch)
+	fetch := suggest.Sequence("Fetch "+jobs+", and keep what that replaces in .rc/displaced", fetches...)
+	switch from := r.inheritStep(o, u, found); {
+	case u.tree == nil: // a fetch would not change the rerun's files
+		return append(from, fetch.And(suggest.RC("", "again", r.again.ID, "--mirror")))
+	case from != nil && r.sizeLimit() > 0 && u.sizeAfterFetch(found) > r.sizeLimit():
+		return from
+	case slices.ContainsFunc(found, (*replacement).isUnfinished):
+		return append(from, fetch)
 	}
-	if r.again != nil { // its --from replaces the earlier values
-		ids = slices.Concat(r.again.sources, ids)
-	}
-	_, tooMany := model.ParseSources(model.SourceIDs(slices.Concat(o.From, ids)))
-	inherits = inherits && tooMany == nil
-	if inherits {
-		option := "--from " + textfmt.ShellWord(strings.Join(ids, ","))
-		if r.Tool {
-			option = strings.Join(ids, ", ") + ` to the "from" argument`
-		}
-		// The backup stays ahead of the plain fetch, because a program may run the first choice with a command.
-		choices = slices.Insert(choices, 0, suggest.Advice(fmt.Sprintf("Use the results of %s, and keep your copy: add %s", jobs, option)))
-	}
-	return choices
+	return []suggest.Step{fetch}
 }
 
-// backupCommand returns a command that archives the outdated files where no job receives them. It
-// appends to the archive, so that repeating it after the fetch loses nothing.
-func (r *Tracker) backupCommand(u *upload, found []*replacement) []string {
-	paths := map[string]bool{}
+// inheritStep returns the advice to add --from, or nil if that would not work.
+func (r *Tracker) inheritStep(o client.SubmitOptions, u *upload, found []*replacement) []suggest.Step {
+	// --from may have to wait in the queue, so services, --no-wait and jobs in a hold cannot use it.
+	if r.hold != "" || r.Service != nil || o.NoWait {
+		return nil
+	}
+	var ids, sources, failed []string
+	if r.again != nil { // its --from replaces the earlier values
+		sources = slices.Clone(r.again.sources)
+	}
 	for _, f := range found {
-		for _, name := range f.names {
-			paths[name] = true
+		if !f.remains || f.state.NoResults {
+			return nil
 		}
-		for name := range f.Changed {
-			if _, generated := u.generated[name]; generated {
-				paths[name] = true
-			}
+		if !f.isUnfinished() && f.state.State != model.JobSucceeded.String() {
+			failed = append(failed, f.ID)
+		}
+		ids = append(ids, f.ID)
+		if !u.hasRivalModel(f.earlierJob) {
+			sources = append(sources, f.ID)
+			continue
+		}
+		for _, name := range slices.Concat(f.names, f.added) { // its other files would replace newer ones
+			sources = append(sources, f.ID+":"+name)
 		}
 	}
-	if len(paths) > maxBackupPaths {
-		tops := map[string]bool{}
-		for name := range paths {
-			top, _, _ := strings.Cut(name, "/")
-			tops[top] = true
+	if _, tooMany := model.ParseSources(model.SourceIDs(slices.Concat(o.From, sources))); tooMany != nil {
+		return nil
+	}
+	option := "--from " + textfmt.ShellWord(strings.Join(sources, ","))
+	if failed != nil {
+		option += " --after-any " + strings.Join(failed, ",")
+	}
+	if r.Tool {
+		option = strings.Join(sources, ", ") + ` to the "from" argument`
+		if failed != nil {
+			option += ", and " + strings.Join(failed, ", ") + ` to "after_any"`
 		}
-		paths = tops
 	}
-	word := pathArgument
-	if r.UnknownDirectory {
-		word = filepath.ToSlash
-	}
-	name := "before-" + found[len(found)-1].ID + ".tar"
-	archive := u.dir + "." + name
-	if mirror.Exists(u.dir) {
-		archive = filepath.Join(u.dir, worktree.RecordDir, name)
-	}
-	words := []string{"tar", "-rf", word(archive)}
-	if dir := word(u.dir); dir != "." {
-		words = append(words, "-C", dir)
-	}
-	for _, name := range slices.Sorted(maps.Keys(paths)) {
-		if strings.ContainsAny(name[:1], "-@") { // tar would not read it as a file
-			name = "./" + name
-		}
-		words = append(words, name)
-	}
-	return words
+	return suggest.AdviceList(fmt.Sprintf("Use the results of %s, and keep your copy: add %s", strings.Join(ids, ", "), option))
 }

@@ -24,6 +24,10 @@ func TestOnlyTheSameProgramInAnUnbrokenLoopIsIndependent(t *testing.T) {
 		{"python -m train", "python -m eval", []time.Duration{1}, false},
 		{"python main.py train", "python main.py eval", []time.Duration{1}, false},
 		{"yolo mode=train", "yolo mode=val", []time.Duration{1}, false},
+		{"python train.py", "python train.py --lr 2 seed=3", []time.Duration{1}, true},
+		{"python train.py", "python train.py --resume", []time.Duration{1}, false},
+		{"python main.py --eval-steps 5", "python main.py --eval-steps 5 --eval-only", []time.Duration{1}, false},
+		{"python main.py --config configs/train.yaml", "python main.py --config configs/eval.yaml", []time.Duration{1}, false},
 		{"make train", "make eval", []time.Duration{1}, false},
 		{"rc slurm batch train.sbatch", "rc slurm batch eval.sbatch", []time.Duration{1}, false},
 	} {

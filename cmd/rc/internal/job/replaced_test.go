@@ -105,7 +105,7 @@ func TestAJobOnALostHostIsCheckedAgainLater(t *testing.T) {
 		if err := r.checkEarlier(t.Context(), client.SubmitOptions{}, u, nil, []mirror.Job{id}, nil); err != nil {
 			t.Fatal(err)
 		}
-		if r.isKnownHarmless(u, u.inputs(), id, submitLoop{}) {
+		if r.isKnownHarmless(r.newSearch(client.SubmitOptions{}, u, nil), id) {
 			t.Error("the job counts as harmless, although its host may return with a newer model")
 		}
 	})

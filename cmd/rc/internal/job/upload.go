@@ -2,14 +2,16 @@ package job
 
 import (
 	"maps"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/worktree"
 	"rcd/internal/text/slashpath"
 )
@@ -22,11 +24,16 @@ type upload struct {
 	// sentTo reports whether an earlier job's upload included this upload's version of a file.
 	sentTo func(j *earlierJob, name string) bool
 	record *mirror.Record // nil without --mirror
+	tree   *worktree.Tree // nil for a rerun with the files of the earlier job
+	// unfetched lists the jobs that checkEarlier has checked, oldest first.
+	unfetched []mirror.Job
 }
 
 // mirroredUpload describes a tree that mirror.Outgoing has listed. It is valid as long as record is.
 func mirroredUpload(record *mirror.Record, tree *worktree.Tree) *upload {
-	return recordedUpload(record, tree.Dir, record.GeneratedIn(tree))
+	u := recordedUpload(record, tree.Dir, record.GeneratedIn(tree))
+	u.tree = tree
+	return u
 }
 
 func recordedUpload(record *mirror.Record, dir string, generated map[string]mirror.Generated) *upload {
@@ -45,16 +52,75 @@ func (r *Tracker) syncedUpload(tree *worktree.Tree) *upload {
 		at, found := changed[name]
 		return found && j.Dir == tree.Dir && at < j.Sent.UnixNano()
 	}
-	return &upload{dir: tree.Dir, generated: ledger.FetchedFiles(tree), sentTo: sentTo}
+	return &upload{dir: tree.Dir, generated: ledger.FetchedFiles(tree), sentTo: sentTo, tree: tree}
 }
 
 // inputs returns the generated files that a job may depend on, sorted.
 func (u *upload) inputs() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), func(name string) bool {
-		isReport := checkpoint.IsReport(name) && !checkpoint.IsDataset(name)
-		// Every run of Weights & Biases replaces the link wandb/latest-run.
-		return isReport || localchanges.IsCache(name) || slices.Contains(strings.Split(name, "/"), "wandb")
-	})
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(u.generated)), isByproduct)
+}
+
+// isByproduct reports whether a generated file is of a kind that later jobs do not depend on.
+func isByproduct(name string) bool {
+	isReport := checkpoint.IsReport(name) && !checkpoint.IsDataset(name)
+	// Every run of Weights & Biases replaces the link wandb/latest-run.
+	return isReport || localchanges.IsCache(name) || slices.Contains(strings.Split(name, "/"), "wandb")
+}
+
+// addedBy returns the models that a finished job wrote and that the upload lacks, sorted. It omits
+// those that no fetch would add to the upload.
+func (u *upload) addedBy(j *earlierJob) (names []string) {
+	for name, modified := range j.Changed {
+		_, isSent := u.generated[name]
+		isModel := !modified.IsZero() && checkpoint.IsWeights(name, j.Sizes[name]) && !isByproduct(name)
+		if isModel && !isSent && j.keeps(name) && !u.tree.Excludes(name, false) && !u.hasNewer(j, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// hasNewer reports whether a fetch of j would leave the local state of a path that j added.
+func (u *upload) hasNewer(j *earlierJob, name string) bool {
+	local := filepath.Join(u.dir, name)
+	info, err := os.Lstat(local)
+	if u.record == nil { // only the ledger shows that the user has fetched the file, and then deleted it
+		return err == nil || ledger.New().Get(local) != ledger.Record{}
+	}
+	return err == nil && info.ModTime().UnixMilli() > j.SubmittedMS
+}
+
+// modelFolders returns the top-level directories from which the upload has generated models.
+func (u *upload) modelFolders() map[string]bool {
+	folders := map[string]bool{}
+	for name, file := range u.generated {
+		if file.By.ID != "" && checkpoint.HasModelExtension(name) {
+			folders[mirror.FolderOf(name, false)] = true
+		}
+	}
+	return folders
+}
+
+// sizeAfterFetch returns the size of the upload once the jobs have been fetched in order.
+func (u *upload) sizeAfterFetch(jobs []*replacement) (size int64) {
+	sizes := map[string]int64{}
+	for _, e := range u.tree.Entries {
+		if e.Mode.IsRegular() {
+			sizes[e.Path] = e.Size
+		}
+	}
+	for _, j := range jobs {
+		for name := range j.Changed {
+			if j.keeps(name) && !u.tree.Excludes(name, false) {
+				sizes[name] = j.Sizes[name]
+			}
+		}
+	}
+	for _, bytes := range sizes {
+		size += bytes
+	}
+	return size
 }
 
 // everWritten returns those of names that some job has written. Only they justify a refusal without
@@ -104,26 +170,15 @@ func (u *upload) replacedBy(j *earlierJob, names []string) []string {
 	})
 }
 
-// conflictsWith reports whether a fetch would set a job's version of names aside, because the job
-// also wrote a file in their folders whose local version it never had.
-func (u *upload) conflictsWith(j *earlierJob, names []string) bool {
-	if u.record == nil {
-		return false
-	}
-	folders := map[string]bool{}
-	for _, name := range names {
-		folders[mirror.FolderOf(name, false)] = true
-	}
+// hasRivalModel reports whether a job wrote a model of which the upload has a version from another run.
+func (u *upload) hasRivalModel(j *earlierJob) bool {
 	for name, modified := range j.Changed {
-		if folders[mirror.FolderOf(name, false)] && !modified.IsZero() && !u.had(j, name) && u.has(name) {
+		if _, isSent := u.generated[name]; isSent && !modified.IsZero() && checkpoint.HasModelExtension(name) && !u.had(j, name) {
 			return true
 		}
 	}
 	return false
 }
-
-// has reports whether a path exists in the project.
-func (u *upload) has(name string) bool { return exists(u.dir + "/" + name) }
 
 // sourcesOf returns the jobs whose values in --from include a path.
 func sourcesOf(name string, sources []string) (ids []string) {

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/volumeentry"
 	"rcd/filecopy"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/filename"
 	"rcd/internal/files/volumedir"
 	"rcd/internal/text/suggest"

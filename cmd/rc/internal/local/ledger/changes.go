@@ -13,13 +13,13 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/files/bundle"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/worktree"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/filecopy"
+	"rcd/internal/files/checkpoint"
 )
 
 // Automatic fetches skip large files, so a local directory often contains a checkpoint's small

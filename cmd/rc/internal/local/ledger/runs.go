@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/filecopy"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/worktree"
 )
 

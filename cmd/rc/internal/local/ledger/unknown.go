@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/localchanges"
 	"rcd/filecopy"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/worktree"
 )
 

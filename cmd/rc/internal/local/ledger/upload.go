@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/filecopy"
+	"rcd/internal/files/checkpoint"
 )
 
 // Upload is the version of a local file that rc volume add has copied into a volume.

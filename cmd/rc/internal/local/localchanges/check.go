@@ -11,7 +11,7 @@ import (
 	"path"
 	"slices"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/filename"
 	"rcd/internal/files/manifest"
 	"rcd/internal/files/worktree"

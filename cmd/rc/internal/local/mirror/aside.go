@@ -65,7 +65,7 @@ func ForceStep(id string) suggest.Step {
 }
 
 // asideWarnings returns a warning for each job whose set-aside results the new job will not see,
-// oldest first. sources is Outgoing.Sources.
+// oldest first, unless the project has newer models. sources is Outgoing.Sources.
 func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings []suggest.Message) {
 	jobs := slices.Collect(maps.Keys(r.Aside))
 	// Also detect set-aside results by their directory, because rc 0.7 does not record Aside and
@@ -77,7 +77,7 @@ func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings 
 	}
 	slices.SortFunc(jobs, Job.compare)
 	for _, j := range slices.Compact(jobs) {
-		if !r.receivesAside(tree, j, sources) {
+		if !r.receivesAside(tree, j, sources) && !r.IsSuperseded(j, maps.Keys(r.Aside[j].Entries)) {
 			dir := textfmt.ShellWord(argument(filepath.Join(r.root.Name(), j.ID)))
 			warnings = append(warnings, suggest.Textf("this job will not see the results in %s/; delete that directory if you do not need them", dir).With(ForceStep(j.ID)))
 		}

@@ -1,9 +1,10 @@
 package mirror
 
 import (
+	"iter"
 	"time"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/worktree"
 )
 
@@ -24,7 +25,7 @@ func (g Generated) IsOlderThan(modified time.Time) bool {
 // HasUnfetched reports whether any job may have results that are not in place.
 func (r *Record) HasUnfetched() bool {
 	for _, progress := range r.Jobs {
-		if progress.NeedsReminder() {
+		if progress.NeedsReminder() || progress.OutsideModel != nil {
 			return true
 		}
 	}
@@ -66,10 +67,10 @@ func (r *Record) SentIn(bundle, name string) bool {
 	return f != nil && f.wasIn(r.Bundles[bundle].Number)
 }
 
-// ChangesAside returns how a job's set-aside results differ from the last upload. Each path maps to
-// the modification time of its set-aside file, or to zero if the job deleted the path.
-func (r *Record) ChangesAside(j Job) map[string]time.Time {
-	changes := map[string]time.Time{}
+// ChangesAside returns how a job's set-aside results differ from the last upload. changes has the
+// modification time of each set-aside file, and zero for a path that the job deleted.
+func (r *Record) ChangesAside(j Job) (changes map[string]time.Time, sizes map[string]int64) {
+	changes, sizes = map[string]time.Time{}, map[string]int64{}
 	aside, diverted := r.Aside[j], map[string]bool{}
 	for name, entry := range aside.Entries {
 		if entry.At == "" {
@@ -80,8 +81,8 @@ func (r *Record) ChangesAside(j Job) map[string]time.Time {
 			continue
 		}
 		diverted[FolderOf(name, false)] = true
-		if sent := r.Sent[name]; sent != nil && sent.Contents != entry.Contents {
-			changes[name] = info.ModTime()
+		if sent := r.Sent[name]; sent == nil || sent.Contents != entry.Contents {
+			changes[name], sizes[name] = info.ModTime(), info.Size()
 		}
 	}
 	for _, name := range aside.Deleted {
@@ -89,5 +90,15 @@ func (r *Record) ChangesAside(j Job) map[string]time.Time {
 			changes[name] = time.Time{}
 		}
 	}
-	return changes
+	return changes, sizes
+}
+
+// IsSuperseded reports whether the project has newer models than those of a job, which wrote names.
+func (r *Record) IsSuperseded(j Job, names iter.Seq[string]) bool {
+	for name := range names {
+		if checkpoint.HasModelExtension(name) && j.Before(r.Outputs[name].By) {
+			return true
+		}
+	}
+	return r.Jobs[j].Continued
 }

@@ -17,6 +17,7 @@ import (
 	"rcd/internal/clock"
 	"rcd/internal/disk/filelock"
 	"rcd/internal/files/worktree"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -74,6 +75,10 @@ type Progress struct {
 	// Unmarked is set if a postponed file is missing from Record.Unfetched, because a newer parallel
 	// job wrote the same path.
 	Unmarked bool
+	// Continued is set once the project has a model from a job that continued this job's training.
+	Continued bool
+	// OutsideModel is set if the job has written a model beside the project.
+	OutsideModel *model.OutsideModel
 }
 
 // NeedsReminder reports whether the job may have results that the record does not list.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"rcd/cmd/rc/internal/local/checkpoint"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/checkpoint"
 )
 
 // Target is the local directory that a fetch writes to. Its methods take slash-separated paths
