@@ -338,7 +338,7 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 		return r.makeDir(e, dir, name, there)
 	case there != nil && there.IsDir():
 		return targetError("cannot overwrite a directory with a file")
-	case e.Type == typeLink && r.confine && leadsOut(string(e.Path), string(e.Target)):
+	case e.Type == typeLink && r.confine && LeadsOut(string(e.Path), string(e.Target)):
 		return fmt.Errorf("%w: %q points to %q", ErrOutsideLink, e.Path, e.Target)
 	case e.Type == typeLink:
 		err := makeLink(dir, name, there, string(e.Target))

@@ -11,7 +11,7 @@ import (
 // isOutside reports whether e is a symlink that points outside the copied tree and is not known to
 // be broken.
 func (e *entry) isOutside() bool {
-	return e.Type == typeLink && e.Link != linkBroken && leadsOut(string(e.Path), string(e.Target))
+	return e.Type == typeLink && e.Link != linkBroken && LeadsOut(string(e.Path), string(e.Target))
 }
 
 // checkLinks counts the symlinks that resolve at the source but are broken at the destination. It

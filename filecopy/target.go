@@ -377,9 +377,9 @@ func (p *part) commit(dir *os.Root, mode fs.FileMode, modified time.Time, option
 	return nil
 }
 
-// leadsOut reports whether a link at a path below the destination can lead out of it. A ".." after a
+// LeadsOut reports whether a link at a path below the destination can lead out of it. A ".." after a
 // name counts, because that name can be a link itself.
-func leadsOut(link, target string) bool {
+func LeadsOut(link, target string) bool {
 	if strings.HasPrefix(target, "/") || filepath.VolumeName(target) != "" {
 		return true
 	}

@@ -54,7 +54,7 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	// The copy on the previous host replaces a newer file only on request.
 	u.says(0, "rc fetch "+id+"; cat out/step", `(?s)no longer this project.*\n4\n`)
 	u.wants("rc fetch "+id+" out/step; cat out/step; rc fetch; cat out/step", "3\n4")
-	u.wants(`sed -i s/=far:/=box,far:/ .rc.yaml; rc run --hosts 2 sh -c 'mktemp out/rank.XXXX' >&2; ls out/rank.* | wc -l; cat out/step`, "2\n4")
+	u.wants(`sed -i s/=far:/=box,far:/ .rc.yaml; rc run --hosts 2 --ignore-changes sh -c 'mktemp out/rank.XXXX' >&2; ls out/rank.* | wc -l; cat out/step`, "2\n4")
 	add = u.says(0, "rc cp src/ far:plots; rc run --volume plots=far:plots:outputs true", `not added it.* run: (.*)`)
 	u.must("test ! -e plots; " + add + "; rc fetch; test -e plots/a")
 }

@@ -41,6 +41,16 @@ func TestVolumeAddExplainsWhoCanUseASharedDirectory(t *testing.T) {
 	succeedsWithout(addFar, "separate")
 	u.wants("rc run -d far:gpu0 sh step; cat out/step", "2\n2")
 
+	t.Log("the ranks of a job can write only to a shared directory")
+	const ranks = "rc run --hosts 2 "
+	succeedsWithout(ranks+"true", "separate")
+	succeedsWithout(ranks+"--volume ckpt=/tmp/nfs true", "separate")
+	u.says(2, ranks+"--volume ckpt=box,far:/tmp/own true", "box and far have separate copies")
+	u.says(2, "rc again last --volume ckpt=/tmp/own", "separate copies")
+	const separate = ranks + "--volume ckpt=/tmp/own:outputs "
+	u.must(separate + u.says(2, separate+"true", `results: add (--volume \S+)`) + " true")
+	u.must(separate + "--ignore-changes true")
+
 	c.onHost(c.Agent, "mkdir /tmp/late")
 	addFar = u.says(0, "rc volume add late --dir /tmp/late --ro", "left out far, where .* does not exist.*run"+addStep)
 	c.onHost(far, "mkdir /tmp/late")

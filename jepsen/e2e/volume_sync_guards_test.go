@@ -24,12 +24,12 @@ func (u colleague) keepsTheFullDataset() {
 	u.wants("rc volume sync --yes --no-delete >&2; "+rows, "400000")
 }
 
-// copiesALink adds a volume with a link to another disk, and follows rc's advice to copy its target.
-func (u colleague) copiesALink() {
+// copiesLinks adds a volume with links to another disk, and follows rc's advice to copy their targets.
+func (u colleague) copiesLinks(flags string) {
 	u.c.t.Helper()
-	u.must(`mkdir linked disk; echo 1 | tee linked/labels >disk/a; ln -s "$PWD/disk" linked/images`)
-	u.must(u.says(0, "rc volume add linked", `instead: (rc volume clear .*)`))
-	u.must("echo 2 | tee linked/labels >disk/a")
+	u.must(`mkdir -p linked/sub disk; echo 1 | tee linked/labels >disk/a; ln -s "$PWD/disk" linked/images
+		ln -s ../../disk/a linked/sub/file; ln -s /absent linked/broken`)
+	u.must(u.says(0, "rc volume add linked "+flags, `instead: (rc volume clear .*)`))
 }
 
 func TestVolumeSyncKeepsOnlyCopies(t *testing.T) {
@@ -37,12 +37,27 @@ func TestVolumeSyncKeepsOnlyCopies(t *testing.T) {
 	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
 	u.keepsTheFullDataset()
 
-	const read = "rc run cat linked/labels linked/images/a"
-	u.copiesALink()
-	u.says(0, "rc volume sync linked", "does not update")
+	const read = "rc run cat linked/labels linked/images/a linked/sub/file"
+	u.copiesLinks("")
+	u.wants(read, "1\n1\n1")
+	u.says(0, "echo 2 | tee linked/labels >disk/a; rc volume sync linked", "does not update")
 	update := u.says(0, "rc volume sync linked --force --yes", `To update them: (.*)`)
-	u.wants(read, "2\n1")
-	u.wants(update+" >&2; "+read, "2\n2")
+	u.wants(read, "2\n1\n1")
+	u.wants(update+" >&2; "+read, "2\n2\n2")
+
+	t.Log("a later sync uploads a directory of links")
+	u.must(`mkdir linked/val; for n in $(seq 20); do ln -s "$PWD/disk/a" linked/val/$n; done; ln -s "$PWD/disk" linked/val/dir`)
+	u.must(u.says(0, "rc volume sync linked", `instead: (rc volume clear linked/val/dir --yes && rc cp -L linked/val/ \S+)\n`))
+	u.wants("rm -r disk; rc run cat linked/val/20 linked/val/dir/a", "2\n2")
+}
+
+func TestEveryHostReceivesTheTargetsOfLinks(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true", "far")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.copiesLinks("--on box,far --ro")
+	u.wants("rm -r disk; rc run --hosts 2 cat linked/images/a | sort", "0: 1\n1: 1")
 }
 
 func TestVolumeSyncGivesUpOnAFrozenHost(t *testing.T) {

@@ -88,6 +88,9 @@ func (r *Tracker) locateVolumes(ctx context.Context) (model.Volumes, error) {
 // locateCurrent is Locate without the hosts whose copy is outdated.
 func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from volumeentry.Source) (model.Volume, error) {
 	v, copies, err := Locate(store, v, from)
+	if len(v.Hosts) == 0 && len(copies.Outdated) > 0 { // it is on every host, but not current on all
+		v.Hosts = copies.Synced
+	}
 	if err != nil || len(v.Hosts) == 0 {
 		return v, err
 	}
@@ -95,18 +98,14 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from v
 	if from.Checkout == "" && r.again != nil {
 		from.Slot = volumestate.Slot{Checkout: r.again.origin.Sync, Path: v.Path}
 	}
-	current := slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return slices.Contains(copies.Outdated, host) })
+	current := slices.DeleteFunc(slices.Clone(v.Hosts), copies.MissedSync)
 	if len(current) == 0 {
-		return v, refuseVolume(suggest.Textf("the last sync of volume %q is still running or did not finish, so jobs would read outdated files", v.Path).
+		return v, refuseVolume(suggest.Textf("the last sync of volume %q has not reached %s or did not finish there, so jobs would read outdated files", v.Path, strings.Join(v.Hosts, " or ")).
 			With(r.SlotStep("Complete it", from.Slot, "sync")))
 	}
 	if from.Declared && IsOwnDir(v.Dir) && len(v.Hosts) > 1 && v.Mode != model.VolumeReadOnly {
 		return v, refuseVolume(suggest.Textf("volume %q is writable, and its copies on %s would diverge", v.Path, strings.Join(v.Hosts, " and ")).
 			With(r.SlotStep("Keep one", from.Slot, "add", "--"+volumeentry.ModeName(v.Mode), "--on", current[0])))
-	}
-	if at := slices.IndexFunc(current, copies.WasOverlooked); at >= 0 {
-		r.emit(Warning(suggest.Textf("the last sync of volume %q did not include %s, so the job can read outdated files there", v.Path, current[at]).
-			With(r.SlotStep("Update the volume", from.Slot, "sync"))))
 	}
 	v.Hosts = current
 	return v, nil
@@ -172,15 +171,10 @@ func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, 
 	}
 	answered, failed := false, errors.New("none of its hosts is reachable")
 	for _, h := range hosts {
-		if !v.IsOn(h.Name) || len(h.Devices) == 0 || h.State == wire.HostUnreachable {
+		if !canInspect(v, h) {
 			continue
 		}
-		o := client.CopyOptions{DeviceID: h.Devices[0], Submitter: store.User()}
-		var status filecopy.VolumeStatus
-		err := r.onHost(ctx, o, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
-			status, err = filecopy.InspectVolume(ctx, conn, v.Dir, filecopy.VolumeQuery{}, o)
-			return err
-		})
+		status, err := r.inspectVolume(ctx, h, v.Dir, store.User())
 		if err != nil {
 			failed = err
 			continue
@@ -197,6 +191,19 @@ func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, 
 	}
 	return refuseVolume(suggest.Textf(".rc.yaml puts output volume %q in %s, where your jobs could overwrite someone else's files", v.Path, v.Location()).
 		With(r.SlotStep("Use your own volume", slot, "remove").And(r.SlotStep("", slot, "add")), r.SlotStep("If that directory is yours, confirm it", slot, "add", "--dir", entry.Dir)))
+}
+
+// canInspect reports whether v is on a host that inspectVolume can reach.
+func canInspect(v model.Volume, h wire.Host) bool {
+	return v.IsOn(h.Name) && len(h.Devices) > 0 && h.State != wire.HostUnreachable
+}
+
+func (c Cluster) inspectVolume(ctx context.Context, h wire.Host, dir, submitter string) (status filecopy.VolumeStatus, err error) {
+	err = c.onHost(ctx, client.CopyOptions{DeviceID: h.Devices[0], Submitter: submitter}, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
+		status, err = filecopy.InspectVolume(ctx, conn, dir, filecopy.VolumeQuery{}, o)
+		return err
+	})
+	return status, err
 }
 
 // onHost runs an operation of package filecopy on the host of o.DeviceID.

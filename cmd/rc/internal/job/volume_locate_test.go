@@ -202,16 +202,21 @@ func TestJobsUseOnlyCurrentCopies(t *testing.T) {
 	}
 }
 
-func TestACopyThatOnlyAnotherBranchListsCausesAWarningAfterASync(t *testing.T) {
+func TestAJobAvoidsACopyThatMissedTheLastSync(t *testing.T) {
 	p := newVolumeProject(t, "data=a,b:"+ownDir+":ro")
 	for _, step := range []struct {
 		synced []string
 		want   string
-	}{{nil, ""}, {[]string{"a"}, "did not include b"}, {[]string{"a", "b"}, ""}} {
+	}{{nil, "data=a,b:"}, {[]string{"a"}, "data=a:"}, {[]string{"a", "b"}, "data=a,b:"}, {[]string{"c"}, "rc volume sync data"}} {
 		p.updateCopies(expandedDir, func(c *volumestate.Copies) { c.Synced = step.synced })
-		p.submits("data=a,b:", nil)
-		p.warned(step.want)
+		p.submits(step.want, nil)
 	}
+	p.updateCopies(expandedDir, func(c *volumestate.Copies) { c.MarkCurrent("b") })
+	p.submits("data=b:", nil)
+
+	p.entries = []string{"data=" + ownDir + ":ro"} // on every host
+	p.updateCopies(expandedDir, func(c *volumestate.Copies) { c.Synced, c.Outdated = []string{"a", "b"}, []string{"a"} })
+	p.submits("data=b:", nil)
 }
 
 func TestAModeFromAnotherBranchCannotMakeCopiesDiverge(t *testing.T) {

@@ -108,7 +108,10 @@ func (s *Session) deleteFiles(ctx context.Context, d *deletion) (deleted []strin
 			continue
 		}
 		deleted = append(deleted, below)
-		if _, missing := os.Lstat(s.localPath(path.Join(d.entry.Path, below))); missing == nil && d.oldHost == "" {
+		// The manifest lists no files behind an outside link, so it stays valid when the user replaces
+		// the link with a copy of its target.
+		_, missing := os.Lstat(s.localPath(path.Join(d.entry.Path, below)))
+		if missing == nil && d.oldHost == "" && !s.isOutsideLink(d.entry.Path, below) {
 			if err := s.store.ForgetManifest(d.dir); err != nil {
 				return deleted, err
 			}

@@ -156,7 +156,7 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 	}
 	// Remove the target from the recorded list of outdated hosts now. Otherwise, if this command
 	// were interrupted and repeated, it would treat the new copy as outdated.
-	if slices.Contains(p.copies.Outdated, to) {
+	if p.copies.MissedSync(to) {
 		if err := m.record(ctx, p.Dir, []string{to}, hostNames(slices.Concat(p.current, p.outdated))); err != nil {
 			return err
 		}
@@ -324,7 +324,7 @@ func (m *mover) markCurrent(ctx context.Context, dir, host string) error {
 		return err
 	}
 	return store.UpdateCopies(ctx, dir, func(c *volumestate.Copies) {
-		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
+		c.MarkCurrent(host)
 	})
 }
 

@@ -262,7 +262,7 @@ func (m *mover) planManaged(ctx context.Context, p *movePlan, copies []site) (er
 			return err
 		}
 	}
-	isCurrent := func(s site) bool { return !s.Trace.Syncing && !slices.Contains(p.copies.Outdated, s.host) }
+	isCurrent := func(s site) bool { return !s.Trace.Syncing && !p.copies.MissedSync(s.host) }
 	if !slices.ContainsFunc(copies, isCurrent) {
 		return refusal(suggest.Textf("the last sync of volume %q did not finish, so no copy is current", m.shown(p.Path)).
 			With(suggest.Sequence("Complete it", m.volumeCommand("sync", p.Path))))

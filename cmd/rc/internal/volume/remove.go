@@ -106,7 +106,7 @@ func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error
 	for _, other := range all {
 		switch {
 		case !other.isCurrent(), other.VolumeDir != r.VolumeDir, other.isAmong(doomed):
-		case other.isSameDirectory(r), slices.Contains(copies.Outdated, other.Host):
+		case other.isSameDirectory(r), copies.MissedSync(other.Host):
 		default:
 			return nil
 		}

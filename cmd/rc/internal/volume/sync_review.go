@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"rcd/filecopy"
-	"rcd/internal/files/worktree"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
@@ -203,26 +202,7 @@ func (y *syncer) show(p hostPlan) {
 		y.Warn(suggest.Textf("keeping %s that changed on %s but not locally", y.describe(p.Kept), p.host).
 			With(suggest.Sequence("To overwrite such files", y.commandWith("--force"))))
 	}
-	if p.Linked.Count > 0 {
-		y.showLinked(p)
-	}
 	if p.Spared.Count > 0 {
 		y.Note(suggest.Textf("keeping %s on %s that you do not have locally", y.describe(p.Spared), p.host))
 	}
-}
-
-func (y *syncer) showLinked(p hostPlan) {
-	link := string(p.Linked.Example)
-	links := fmt.Sprintf("the link %q", y.example(p.Linked))
-	if p.Linked.Count > 1 {
-		links += fmt.Sprintf(" and %d more", p.Linked.Count-1)
-	}
-	text := fmt.Sprintf("keeping the files on %s that replace %s; a sync never follows links, so it does not update these files", p.host, links)
-	var steps []suggest.Step
-	if !worktree.LeadsToCredentials(y.localPath(path.Join(y.volume.Path, link))) {
-		parent := p.host + ":" + path.Join(y.volume.Dir, path.Dir(link)) + "/"
-		steps = append(steps, suggest.Sequence("To update them",
-			command("cp", "-L", y.example(p.Linked), parent)))
-	}
-	y.Note(suggest.Text(text).With(steps...))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"rcd/cmd/rc/internal/local/localchanges"
@@ -70,7 +69,7 @@ func (s *Session) recordSynced(ctx context.Context, dir, host string, source *fi
 		return err
 	}
 	err = store.UpdateCopies(ctx, dir, func(c *volumestate.Copies) {
-		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
+		c.MarkCurrent(host)
 	})
 	if err != nil {
 		return err

@@ -28,10 +28,19 @@ type Copies struct {
 	Synced []string `json:"synced,omitempty"`
 }
 
-// WasOverlooked reports whether the volume has been synced without rc knowing of the copy on host,
-// so that this copy may be outdated.
-func (c Copies) WasOverlooked(host string) bool {
-	return len(c.Synced) > 0 && !slices.Contains(c.Synced, host) && !slices.Contains(c.Hosts, host)
+// MissedSync reports whether the copy on host may be outdated: the last sync did not complete there,
+// or ran without rc knowing of that copy.
+func (c Copies) MissedSync(host string) bool {
+	wasOverlooked := len(c.Synced) > 0 && !slices.Contains(c.Synced, host) && !slices.Contains(c.Hosts, host)
+	return wasOverlooked || slices.Contains(c.Outdated, host)
+}
+
+// MarkCurrent records that the copy on host has received the current files.
+func (c *Copies) MarkCurrent(host string) {
+	c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
+	if c.MissedSync(host) {
+		c.Synced = append(c.Synced, host)
+	}
 }
 
 // MoveTo records that the volume has moved from the hosts in from, and is now only on those in to.
