@@ -95,6 +95,7 @@ func TestFreshClonesFindASharedVolumeAfterItsMove(t *testing.T) {
 	ann.must(asCI + "rc volume move far --yes")
 	ann.wants(inClone+asCI+test, "far:gpu0\nmine")
 
+	c.shareAt("/tmp/nfs")
 	share := ann.says(3, multiNode+"true", "shared file system"+addStep)
 	ann.must(strings.NewReplacer("HOST,HOST", "box,far", "DIR", "/tmp/nfs").Replace(share))
 	ann.must(multiNode + "sh test.sh")

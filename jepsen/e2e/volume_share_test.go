@@ -7,18 +7,23 @@ import (
 	"testing"
 )
 
+// shareAt mounts one empty directory on dir of every host, like a shared file system.
+func (c *Cluster) shareAt(dir string) {
+	c.t.Helper()
+	share := c.SharedDir()
+	if err := os.Chmod(share, 0o777); err != nil {
+		c.t.Fatal(err)
+	}
+	for _, host := range c.Hosts {
+		c.onHost(host, "mount --bind "+share+" "+dir)
+	}
+}
+
 func TestVolumeAddExplainsWhoCanUseASharedDirectory(t *testing.T) {
 	t.Parallel()
 	c := startPerUser(t, "mkdir -m 777 /tmp/own /tmp/nfs", "far")
 	c.awaitAccounts("per-user")
-	share := t.TempDir()
-	if err := os.Chmod(share, 0o777); err != nil {
-		t.Fatal(err)
-	}
-	c.Share(share)
-	for _, host := range c.Hosts {
-		c.onHost(host, "mount --bind "+share+" /tmp/nfs")
-	}
+	c.shareAt("/tmp/nfs")
 	u := c.inProject("ann")
 	succeedsWithout := func(script, text string) {
 		t.Helper()

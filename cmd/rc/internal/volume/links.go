@@ -17,12 +17,6 @@ import (
 // An upload never follows a link that leads out of the volume. This file tells the user how to
 // replace such links on the hosts with copies of their targets. Paths are relative to the volume.
 
-// isOutsideLink reports whether name is such a link in the local directory at mountPoint.
-func (s *Session) isOutsideLink(mountPoint, name string) bool {
-	target, err := os.Readlink(s.localPath(path.Join(mountPoint, name)))
-	return err == nil && name != "." && filecopy.LeadsOut(name, target)
-}
-
 // outsideLinks returns the sorted links that lead out of the upload.
 func (u *upload) outsideLinks() (links []string) {
 	for name, e := range u.files {
@@ -84,11 +78,9 @@ func (s *Session) copyTargets(v model.Volume, u *upload, links []string) (remove
 	sources := map[string][]string{} // by destination
 	for _, link := range slices.Sorted(maps.Keys(wanted)) {
 		dir, source := path.Dir(link), s.shown(path.Join(v.Path, link))
-		for above := dir; !isFew && !hasOthers[above]; above = path.Dir(above) {
-			dir, source = above, s.shown(path.Join(v.Path, above))+"/"
-			if above == "." {
-				break
-			}
+		for at := link; !isFew && at != "." && !hasOthers[path.Dir(at)]; at = dir {
+			dir = path.Dir(at)
+			source = s.shown(path.Join(v.Path, dir)) + "/"
 		}
 		sources[dir] = append(sources[dir], source)
 	}
@@ -132,8 +124,6 @@ func (y *syncer) explainLinks(ctx context.Context, host string, before []string)
 		y.Note(suggest.Textf("keeping the copied targets of %s, such as %q; a sync never follows links, so it does not update these files",
 			textfmt.Count(len(copied), "link"), y.shown(path.Join(y.volume.Path, copied[0]))).With(suggest.Sequence("To update them", update...)))
 	}
-	y.warnOfLinks(y.volume.Volume, y.local, slices.DeleteFunc(uploaded, func(link string) bool {
-		_, isNew := slices.BinarySearch(before, link)
-		return !isNew
-	}))
+	isOld := func(link string) bool { _, found := slices.BinarySearch(before, link); return !found }
+	y.warnOfLinks(y.volume.Volume, y.local, slices.DeleteFunc(uploaded, isOld))
 }
