@@ -26,5 +26,6 @@ func orderForShim(start wire.StartJob) wire.StartJob {
 	start.Merge, start.Screen = false, ""
 	start.Umask, start.PrivateGroup = "", false
 	start.ConfinedBy = ""
+	start.ImageDigest = ""
 	return start
 }

@@ -465,7 +465,7 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 				c.hub.Nudge(e.Host)
 			}
 		case command.EventJobStarted:
-			c.nudgeRanks(view, e.Job)
+			c.nudgeWaiting(view, e.Job)
 		case command.EventDeviceState:
 			if e.Reason != "" {
 				c.term.Load().quarantines.record(e.Host, e.Index)
@@ -489,14 +489,15 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 	}
 }
 
-// nudgeRanks makes the hosts start that wait for a job of rank 0.
-func (c *Controller) nudgeRanks(view *fsm.View, number uint64) {
+// nudgeWaiting makes the hosts start the jobs that may have waited for the start of this one: the
+// other ranks of its job, or the members of its array that need the digest of its image.
+func (c *Controller) nudgeWaiting(view *fsm.View, number uint64) {
 	first := view.Job(number)
-	if first == nil || first.Hosts <= 1 || first.Rank != 0 {
+	if first == nil || first.Array == 0 || first.Rank != 0 {
 		return
 	}
-	for rank := range uint64(first.Hosts) {
-		if j := view.Job(first.Array + rank); j != nil {
+	if first.Hosts > 1 || first.Image != "" {
+		for _, j := range view.AssignedMembers(first.Array) {
 			c.hub.Nudge(j.Host)
 		}
 	}

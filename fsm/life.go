@@ -56,7 +56,7 @@ func (t *txn) jobStart(b *command.JobStart) outcome {
 		row := *j
 		row.State, row.StartedAtMS, row.StartUptimeMS = model.JobRunning, t.NowMS(), max(t.UptimeMS(), 1)
 		setDirectory(&row, b.Directory)
-		setUsedImage(&row, b.UsedImage)
+		t.setUsedImage(&row, b.UsedImage)
 		setCredential(&row, b.TokenHash)
 		t.beginRun(&row, b.Prepared)
 		if row.Hosts > 1 && row.Rank == 0 {
@@ -66,6 +66,7 @@ func (t *txn) jobStart(b *command.JobStart) outcome {
 		t.emit(command.Event{Kind: command.EventJobStarted, Job: j.Number, Lease: j.Lease, Host: j.Host})
 		t.notifyStart(j)
 		t.noteStart(j)
+		t.killInOtherImage(t.mustJob(j.Number))
 	}
 	return outcome{jobs: []uint64{j.Number}}
 }
@@ -144,7 +145,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 		row.OutsideModel = b.OutsideModel
 	}
 	setDirectory(&row, b.Directory)
-	setUsedImage(&row, b.UsedImage)
+	t.setUsedImage(&row, b.UsedImage)
 	setOutput(&row, b)
 	t.noteResult(t.putJob(row), b)
 	if len(l.Jobs) > 1 {

@@ -44,13 +44,6 @@ func inheritImage(row, hold *model.Job) {
 	}
 }
 
-// setUsedImage records the image in which the host has started a job.
-func setUsedImage(row *model.Job, reported *model.UsedImage) {
-	if reported.Valid() && row.Image != "" {
-		row.UsedImage = reported
-	}
-}
-
 // startsInImage reports whether a job's working directory is inside its container image.
 func startsInImage(j *model.Job) bool {
 	if j.Image != "" && model.InImage(j.Cwd) {

@@ -35,6 +35,9 @@ type Array struct {
 	// AtOnceChanged is set if AtOnce was changed after submission. In that case, more members may
 	// already have been allowed to start than the new limit permits.
 	AtOnceChanged bool `cbor:"332,keyasint,omitempty"`
+	// ImageDigest is the first UsedImage.Digest of any member, which all others must run. It is set only
+	// with a Template, from feature level 12 on.
+	ImageDigest string `cbor:"164,keyasint,omitempty"`
 }
 
 // ID returns the public ID.

@@ -27,8 +27,7 @@ type Image struct {
 	Path            string   // its variable PATH, or ""
 	Env             []string // its variables, as NAME=VALUE
 
-	hasRepositoryDigest bool   // the engine has recorded Digest for the repository of the name
-	notice              string // the line that tells a job why the image may be outdated, or ""
+	hasRepositoryDigest bool // the engine has recorded Digest for the repository of the name
 }
 
 // Command returns what the image runs for arguments; without any, for its default ones.
@@ -48,14 +47,6 @@ func (c Container) Pull(ctx context.Context, image string, progress io.Writer) e
 // Obtain returns the image with a name, and downloads it first if the policy requires that. It writes the
 // messages of the engine to progress. ctx limits the time.
 func (c Container) Obtain(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
-	if policy == "" && c.Checks.Array != "" {
-		return c.obtainForArray(ctx, name, progress)
-	}
-	return c.obtain(ctx, name, policy, progress)
-}
-
-// obtain is Obtain without regard to the job's array.
-func (c Container) obtain(ctx context.Context, name string, policy model.Pull, progress io.Writer) (Image, error) {
 	if policy != model.PullAlways {
 		image, err := c.Engine.local(ctx, name)
 		switch {
@@ -75,6 +66,25 @@ func (c Container) obtain(ctx context.Context, name string, policy model.Pull, p
 	if err != nil {
 		return Image{}, marked{err, ErrHost}
 	}
+	return image, nil
+}
+
+// ObtainDigest is Obtain for the version of an image that has an Image.Digest, wherever its tag points
+// by now. That version cannot change, so it is downloaded only if the host lacks it.
+func (c Container) ObtainDigest(ctx context.Context, name, digest string, policy model.Pull, progress io.Writer) (Image, error) {
+	if policy != model.PullNever {
+		policy = model.PullMissing
+	}
+	tagged, _, _ := strings.Cut(name, "@")
+	image, err := c.Engine.inspect(ctx, digest) // an image that is in no registry has its ID as its digest
+	if err != nil {
+		image, err = c.Obtain(ctx, repositoryOf(tagged)+"@"+digest, policy, progress)
+	}
+	if err != nil {
+		return Image{}, fmt.Errorf("this job or its array has already started in one version of image %s, which this host lacks: %w; "+
+			"if the image was built on the hosts, push it to a registry, or copy it with %s save and load", name, err, c.Engine.Name())
+	}
+	image.Digest = digest
 	return image, nil
 }
 

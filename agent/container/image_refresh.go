@@ -41,15 +41,14 @@ func registryOf(name string) string {
 
 // refresh returns the image that the registry has under the tag of a cached image. If the registry
 // cannot tell, it says so to progress and returns cached, so that offline hosts keep working. It
-// fails if the registry has another image that the host cannot download.
+// fails if the registry denies access, or has another image that the host cannot download.
 func (c Container) refresh(ctx context.Context, name string, cached Image, progress io.Writer) (Image, error) {
 	if !cached.mayBePushedAgain(name) {
 		return cached, nil
 	}
 	name = c.Engine.qualified(name)
 	keep := func(why string) (Image, error) {
-		cached.notice = fmt.Sprintf("rc: using the host's copy of image %s, because %s; to skip this check, add --pull missing\n", name, why)
-		_, _ = io.WriteString(progress, cached.notice)
+		_, _ = fmt.Fprintf(progress, "rc: using the host's copy of image %s, because %s; to skip this check, add --pull missing\n", name, why)
 		return cached, nil
 	}
 	const unreachable = "its registry is unreachable"
@@ -78,13 +77,15 @@ func (c Container) refresh(ctx context.Context, name string, cached Image, progr
 		return Image{}, pull.err
 	case outdated:
 		return Image{}, fmt.Errorf("%w; to run the host's older copy, add --pull missing", pull.err)
+	case pull.wasDenied():
+		return Image{}, fmt.Errorf("the host's copy of image %s may be outdated, and its registry denies access; to run that copy, add --pull missing (%w)", name, pull.err)
 	case pull.timedOut:
 		c.Checks.note(silent)
 		return keep(unreachable)
 	case errors.Is(pull.err, errNotInRegistry):
 		return keep("its registry lacks that tag")
 	default:
-		return keep(fmt.Sprintf("%s or denies access (%s)", unreachable, LastMessage(pull.messages)))
+		return keep(fmt.Sprintf("%s or has failed (%s)", unreachable, LastMessage(pull.messages)))
 	}
 	image, err := c.Engine.inspect(ctx, name)
 	if err != nil {
@@ -108,6 +109,12 @@ type quietResult struct {
 func (r quietResult) foundOtherImage() bool {
 	cause := causeOfPull(LastMessage(r.messages))
 	return cause == pullNoSpace || cause == pullOtherCPU || containsAny(r.messages)("pulling fs layer", "copying blob")
+}
+
+// wasDenied reports whether the registry has refused to tell the host about the image.
+func (r quietResult) wasDenied() bool {
+	cause := causeOfPull(LastMessage(r.messages))
+	return cause == pullPrivate || cause == pullMissingOrPrivate
 }
 
 // pullWatcher collects the messages of a pull, and stops a timer when they show that the registry

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -31,7 +30,7 @@ esac`
 		podman, noDigest  bool
 		digestErr, tagErr string
 		asks, replaced    bool
-		says              string
+		says, fails       string
 		err               error
 	}{
 		"pushed again":            {asks: true, replaced: true, says: "newer version"},
@@ -42,7 +41,8 @@ esac`
 		"built with Podman":       {podman: true, digestErr: unknown, asks: true, says: "built on the host"},
 		"tagged on the host":      {tagErr: unknown, asks: true, says: "lacks that tag"},
 		"offline":                 {digestErr: offline, tagErr: offline, asks: true, says: "unreachable"},
-		"logged out":              {digestErr: "unauthorized", tagErr: "unauthorized", asks: true, says: "denies access"},
+		"logged out":              {digestErr: "unauthorized", tagErr: "unauthorized", asks: true, fails: "add --pull missing"},
+		"denied with Podman":      {podman: true, digestErr: "requested access to the resource is denied", asks: true, fails: "denies access"},
 		"newer one does not fit":  {tagErr: "no space left on device", asks: true, err: ErrNoSpace},
 		"offline with Podman":     {podman: true, digestErr: offline, asks: true, says: "unreachable"},
 		"rate limit":              {tagErr: "1: Pulling from lab/train\ntoomanyrequests", asks: true, says: "toomanyrequests"},
@@ -64,6 +64,11 @@ esac`
 		var said strings.Builder
 		image, err := c.Obtain(t.Context(), name, test.policy, &said)
 		switch {
+		case test.fails != "":
+			id, test.err = "", err
+			if !strings.Contains(fmt.Sprint(err), test.fails) {
+				t.Errorf("%s: error %v, want %q", title, err, test.fails)
+			}
 		case test.err != nil:
 			id = ""
 		case test.replaced:
@@ -86,7 +91,7 @@ esac`
 func fakeRegistry(t *testing.T, command string) (Container, func() int) {
 	c := fake(t, `touch "$0.pulls"; case $1 in
 ps) echo NAMES;;
-image) case $3 in localhost/*) exit 1;; v*) id=$3; [ ! -e "$0.pruned" ] || exit 1;; *) id=v$(wc -l < "$0.pulls");; esac
+image) case $3 in localhost/*) exit 1;; *) id=v$(wc -l < "$0.pulls");; esac
 	echo '[{"Id":"'$id'","RepoDigests":["lab/train@sha256:'$id'","store:5000/train@sha256:'$id'"]}]';;
 pull) `+command+`; echo >> "$0.pulls";;
 esac`, time.Minute)
@@ -150,28 +155,35 @@ func TestADownloadHasNoShortTimeoutOnceTheRegistryResponds(t *testing.T) {
 	}
 }
 
-func TestTheMembersOfAnArrayShareOneCheckAndOneImage(t *testing.T) {
-	c, pulls := fakeRegistry(t, ":")
-	member := func(array, want string) {
-		c := c
-		c.Checks.Array = array
-		if image, err := c.Obtain(t.Context(), "lab/train:1", "", io.Discard); image.ID != want || image.Digest != "sha256:"+want {
-			t.Errorf("array %s: image %q with digest %q and error %v, want %q", array, image.ID, image.Digest, err, want)
+func TestARequiredDigestIsNeverReplacedByAnotherVersion(t *testing.T) {
+	// The tag points to another image, and the registry has only sha256:remote.
+	const script = `case $1 in
+ps) echo NAMES;;
+image) case $3 in
+	sha256:built) id=built;;
+	*@sha256:cached) id=cached;;
+	*@sha256:remote) id=remote; [ -e "$0.pulled" ] || exit 1;;
+	*sha256:*) exit 1;;
+	*) id=other;;
+	esac; echo '[{"Id":"'$id'"}]';;
+pull) [ "$2" = store:5000/train@sha256:remote ] || { echo manifest unknown >&2; exit 1; }; : > "$0.pulled";;
+esac`
+	for _, test := range []struct {
+		digest string
+		policy model.Pull
+		want   string
+	}{
+		{"built", "", "built"},
+		{"cached", model.PullAlways, "cached"},
+		{"remote", "", "remote"},
+		{"remote", model.PullMissing, "remote"},
+		{"remote", model.PullNever, ""},
+		{"deleted", "", ""},
+	} {
+		digest := "sha256:" + test.digest
+		image, err := fake(t, script, time.Minute).ObtainDigest(t.Context(), "store:5000/train:1", digest, test.policy, io.Discard)
+		if image.ID != test.want || (err == nil) != (image.Digest == digest) {
+			t.Errorf("%+v: got %+v and error %v", test, image, err)
 		}
 	}
-	var first sync.WaitGroup
-	for range 4 {
-		first.Go(func() { member("a", "v1") })
-	}
-	first.Wait()
-	member("b", "v2")
-	member("a", "v1")
-	member("b", "v2")
-	if pulls() != 2 {
-		t.Errorf("%d pulls, want one for each array", pulls())
-	}
-	if err := os.WriteFile(c.Engine.Program+".pruned", nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	member("a", "v3")
 }

@@ -29,6 +29,7 @@ type extras struct {
 	Site      Site            `cbor:"1010,keyasint,omitzero"`
 	Umask     model.Umask     `cbor:"1460,keyasint,omitempty"`
 	Checks    string          `cbor:"1461,keyasint,omitempty"`
+	Digest    string          `cbor:"164,keyasint,omitempty"`
 	InMemory  bool            `cbor:"1470,keyasint,omitempty"`
 }
 
@@ -39,11 +40,11 @@ func writeExtras(dir string, s Spec) error {
 	}
 	defaultStreams := !s.OnePipe && !s.Keyboard && !s.OutputInMemory
 	noSettings := s.Share == nil && s.Outer == nil && s.Environment == nil && s.Stop == (Stop{})
-	noValues := len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions)+len(s.OwnUmask)+len(s.ImageChecks) == 0
+	noValues := len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions)+len(s.OwnUmask)+len(s.ImageChecks)+len(s.RequiredDigest) == 0
 	if defaultStreams && noSettings && noValues {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Keyboard: s.Keyboard, Setup: s.Environment, Project: s.Project, Site: s.Site, Umask: s.OwnUmask, Checks: s.ImageChecks, InMemory: s.OutputInMemory}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Keyboard: s.Keyboard, Setup: s.Environment, Project: s.Project, Site: s.Site, Umask: s.OwnUmask, Checks: s.ImageChecks, Digest: s.RequiredDigest, InMemory: s.OutputInMemory}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -56,7 +57,7 @@ func readExtras(dir string, s *Spec) {
 		s.ContainerOptions, s.OnePipe, s.Keyboard = e.Options, e.OnePipe, e.Keyboard
 		s.Environment, s.Project = e.Setup, e.Project
 		s.Site, s.OwnUmask = e.Site, e.Umask
-		s.ImageChecks, s.OutputInMemory = e.Checks, e.InMemory
+		s.ImageChecks, s.RequiredDigest, s.OutputInMemory = e.Checks, e.Digest, e.InMemory
 	}
 	readLimits(dir, s)
 }

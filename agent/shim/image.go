@@ -80,8 +80,8 @@ func (s Spec) commandInImage() (command []string, whole bool) {
 // pull returns the image of a job, after a download if it needs one.
 func (s Spec) pull(ctx context.Context, c container.Container, progress io.Writer) (container.Image, error) {
 	c.Checks.Dir = s.ImageChecks
-	if _, member := model.ParseArrayID(s.Env[model.ArrayIDEnv]); member {
-		c.Checks.Array = fmt.Sprintf("%q %s", s.Owner, s.Env[model.ArrayIDEnv]) // any user can set the variable
+	if s.RequiredDigest != "" {
+		return c.ObtainDigest(ctx, s.Image, s.RequiredDigest, s.Pull, progress)
 	}
 	if s.Outer == nil || s.Outer.ID == "" || s.Pull == model.PullAlways {
 		return c.Obtain(ctx, s.Image, s.Pull, progress)

@@ -90,6 +90,9 @@ type Spec struct {
 	// ImageChecks is container.Checks.Dir for Container.
 	ImageChecks string `cbor:"-"`
 
+	// RequiredDigest is wire.StartJob.ImageDigest.
+	RequiredDigest string `cbor:"-"`
+
 	// Environment is nil for a job without the environment of --setup.
 	Environment *Setup `cbor:"-"`
 

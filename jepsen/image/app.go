@@ -30,6 +30,7 @@ type App struct {
 	manifest []byte
 	blobs    map[string][]byte
 	ids      []string
+	denies   bool
 }
 
 // NewApp starts the registry. dir is the working directory of the image. Call Push before the first download.
@@ -98,13 +99,24 @@ func (a *App) Push(t testing.TB, version string) string {
 	return digest(a.manifest)
 }
 
+// Deny makes the registry reject all further requests.
+func (a *App) Deny() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.denies = true
+}
+
 func (a *App) serve(w http.ResponseWriter, r *http.Request) {
 	a.mu.Lock()
-	manifest, blob := a.manifest, a.blobs[path.Base(r.URL.Path)]
+	manifest, blob, denies := a.manifest, a.blobs[path.Base(r.URL.Path)], a.denies
 	a.mu.Unlock()
 	switch {
 	case r.URL.Path == "/v2/":
 		w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
+	case denies:
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = w.Write([]byte(`{"errors":[{"code":"DENIED","message":"access denied"}]}`))
 	case strings.HasPrefix(r.URL.Path, "/v2/app/manifests/"):
 		w.Header().Set("Content-Type", manifestType)
 		w.Header().Set("Docker-Content-Digest", digest(manifest))

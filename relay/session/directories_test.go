@@ -105,6 +105,8 @@ type rowTable struct {
 }
 
 func (t rowTable) Job(number uint64) *model.Job { return t.rows[number] }
+func (rowTable) ImageDigest(*model.Job) string  { return "" }
+func (rowTable) AwaitsImage(*model.Job) bool    { return false }
 func (rowTable) HostMayPause(j *model.Job) bool { return j.Submitter == "pausable" }
 
 func TestAnOrderNamesTheDirectoryAndHowToFillIt(t *testing.T) {

@@ -174,7 +174,7 @@ func (s *controlSession) finish(o model.Outcome, masterPort uint32) {
 	s.jobs.Ended(o.Job, o.Lease, time.Now())
 	s.work(workKey{kind: ActReport, jobKey: jobKey{o.Job, o.Lease}}, "result of "+model.JobID(o.Job), func(ctx context.Context) (response wire.AgentMessage, err error) {
 		if masterPort != 0 && s.startAwaited(o) {
-			if err := s.proposeStart(ctx, wire.ReportedJob{Job: o.Job, Lease: o.Lease, MasterPort: masterPort, Directory: o.Directory, Prepared: o.Prepared}); err != nil {
+			if err := s.proposeStart(ctx, wire.ReportedJob{Job: o.Job, Lease: o.Lease, MasterPort: masterPort, Directory: o.Directory, UsedImage: o.UsedImage, Prepared: o.Prepared}); err != nil {
 				return response, err
 			}
 		}

@@ -13,6 +13,8 @@ import (
 type jobsTable map[uint64]*model.Job
 
 func (jobsTable) Term() uint64                   { return 5 }
+func (jobsTable) ImageDigest(*model.Job) string  { return "" }
+func (jobsTable) AwaitsImage(*model.Job) bool    { return false }
 func (jobsTable) HostMayPause(*model.Job) bool   { return false }
 func (jobsTable) IsSelfChosen(string) bool       { return false }
 func (jobsTable) EpochUptimeMS() int64           { return 0 }

@@ -12,6 +12,8 @@ import (
 type rows []*model.Job
 
 func (rows) Term() uint64                     { return 1 }
+func (rows) ImageDigest(*model.Job) string    { return "" }
+func (rows) AwaitsImage(*model.Job) bool      { return false }
 func (rows) HostMayPause(*model.Job) bool     { return false }
 func (rows) IsSelfChosen(string) bool         { return false }
 func (rows) EpochUptimeMS() int64             { return 0 }

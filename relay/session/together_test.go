@@ -12,6 +12,8 @@ import (
 type rankTable [2]*model.Job
 
 func (rankTable) Term() uint64                          { return 1 }
+func (rankTable) ImageDigest(*model.Job) string         { return "" }
+func (rankTable) AwaitsImage(*model.Job) bool           { return false }
 func (rankTable) HostMayPause(*model.Job) bool          { return false }
 func (rankTable) IsSelfChosen(string) bool              { return false }
 func (rankTable) EpochUptimeMS() int64                  { return 0 }
