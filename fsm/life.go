@@ -141,7 +141,7 @@ func (t *txn) jobFinish(b *command.JobFinish) outcome {
 	}
 	row.ProgramMissing, row.GPU, row.Background = b.ProgramMissing, b.GPU, clip(b.Background)
 	row.Used, row.CredentialHash = boundedUse(b.Used, len(row.Devices)), nil
-	if b.OutsideModel.Valid() {
+	if b.OutsideModel.Valid() && b.OutsideModel.Host == b.Host {
 		row.OutsideModel = b.OutsideModel
 	}
 	setDirectory(&row, b.Directory)

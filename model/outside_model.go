@@ -1,6 +1,10 @@
 package model
 
-import "unicode/utf8"
+import (
+	"path"
+	"strings"
+	"unicode/utf8"
+)
 
 // maxOutsideModel limits the total length of an OutsideModel's fields, in bytes.
 const maxOutsideModel = 2048
@@ -18,6 +22,7 @@ func (m *OutsideModel) Valid() bool {
 	if m == nil {
 		return false
 	}
-	all := m.Path + "\n" + m.Host + "\n" + m.Dir
-	return len(all) <= maxOutsideModel && utf8.ValidString(all)
+	all := m.Path + " " + m.Host + " " + m.Dir
+	isText := len(all) <= maxOutsideModel && utf8.ValidString(all) && !strings.ContainsFunc(all, func(r rune) bool { return r < ' ' })
+	return isText && path.IsAbs(m.Path) && path.IsAbs(m.Dir)
 }

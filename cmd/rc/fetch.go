@@ -31,7 +31,7 @@ type fetchCmd struct {
 	Saved bool     `help:"Download the files stored by the job's last rc save."`
 	Force bool     `help:"Move conflicting files to .rc/displaced, for a --mirror job or an output volume."`
 
-	Backup bool `help:"Put the newest version of each file in place, and keep the other in .rc/displaced."`
+	Backup bool `help:"Keep replaced files in .rc/displaced. For a --mirror job, the newer version wins a conflict."`
 
 	Unfetched bool `help:"Download the job's directories that rc files --unfetched lists, including those of earlier attempts."`
 

@@ -28,7 +28,7 @@ func TestVolumesThatFillADiskAreChargedToTheirOwner(t *testing.T) {
 	})
 	bob.says(0, "rc hosts; rc describe box", `(?s)nearly full.*ann +\d+\.\d MB.*bob +- +8\.\d MB`)
 	bob.says(0, "rc describe box -o json", `"volume_bytes": [1-9]\d{8},`)
-	if out := bob.must("rc describe box -o json; rc run --detach true 2>&1"); strings.Contains(out, "rc-volumes/") || strings.Contains(out, "largest user") {
+	if out := bob.must("rc describe box -o json; rc run --detach --ignore-changes true 2>&1"); strings.Contains(out, "rc-volumes/") || strings.Contains(out, "largest user") {
 		t.Errorf("bob sees ann's paths or warning: %s", out)
 	}
 	const warning = "largest user.*volumes.*rc volume list --all"

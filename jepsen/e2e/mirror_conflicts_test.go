@@ -22,7 +22,7 @@ func TestOnePastedCommandResolvesAConflict(t *testing.T) {
 	c.MustRC("settings", "max_finished", "1000")
 	u.says(0, "cd data; "+command, `\.rc/displaced/`)
 	u.wants("rc run sh -c 'echo out/* $(cat out/step)' 2>../log; grep -c warning ../log || true", "out/at-2 out/loss.png out/step 2\n0")
-	u.wants("cat .rc/displaced/*/out/loss.png .rc/trash/*/out/at-1/w; echo j-*", "mine\n1\nj-*")
+	u.wants("cat .rc/displaced/*/out/loss.png .rc/displaced/*/out/at-1/w; echo j-*", "mine\n1\nj-*")
 }
 
 func TestMirroredDeletionsAreRecoverable(t *testing.T) {

@@ -100,15 +100,18 @@ func TestAnAddedModelCountsUnlessTheNextRunIsIndependent(t *testing.T) {
 	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
 	u.must(writeVersions + "; rc run sh fit.sh --seed 0")
 	id := u.finished("sh fit.sh --seed 1")
-	u.wantsNoAdvice("rc run --no-fetch --results none sh fit.sh --seed 2 --lr 1; rc run --each n=1 true")
+	u.must("rc run --no-fetch --results none sh fit.sh --seed 2 --lr 1; rc run --each n=1 true")
+	u.says(2, "KEY=secret-value rc run --secret KEY sh fit.sh --seed 1", id+" wrote")
+	u.says(2, "rc again "+id+" --mirror --env A=1 -- sh newest.sh", id+" wrote")
 	for _, next := range []string{"--seed 1", "--seed 2 --resume", "--seed 2 --eval-only"} {
-		u.says(2, "rc run sh fit.sh "+next, id+` added "out/version_1/last.ckpt"`)
+		u.says(2, "rc run sh fit.sh "+next, id+` wrote "out/version_1/last.ckpt"`)
 	}
 	u.wants(u.says(2, "rc run sh newest.sh", fetchStep)+"; rc run sh newest.sh", "--seed 1")
 
 	// The same loop again, as after an edit
 	const loop = "for seed in 3 4; do rc wait $(rc run --detach sh fit.sh --seed $seed) >/dev/null 2>&1; done"
 	u.wantsNoAdvice(loop + "; " + loop)
+	u.wants(u.says(2, "rc run sh newest.sh", fetchStep)+"; rc run sh newest.sh", "--seed 4")
 }
 
 // wantsNoAdvice requires that a script succeeds, and that rc suggests no fetch before a job.
@@ -140,13 +143,22 @@ func TestAContinuedJobIsNeverAdvised(t *testing.T) {
 	u.wants(u.says(2, "rc run true", fetchStep)+"; rc run cat out/checkpoint-100/model.pt", "100")
 }
 
+func TestAQuickTestDoesNotSupersedeALongTraining(t *testing.T) {
+	t.Parallel()
+	u := Start(t, bin, Options{Controllers: 1, Devices: 2}).inProject("ann")
+	hold := u.must(writeTrainer + "; rc hold --detach -d box:gpu0 --ttl 1h --reason test")
+	id := u.must("rc run --detach -d box:gpu0 sh train.sh out real")
+	u.must("rc run -d box:gpu1 sh train.sh out toy; rc release " + hold + "; rc wait " + id)
+	u.wants(u.says(2, "rc run cat out/model.pt", fetchStep)+"; rc run cat out/model.pt; cat .rc/displaced/*/out/model.pt", "real\ntoy")
+}
+
 func TestResultsThatAreTooLargeToUploadAreInherited(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
 	u := c.inProject("ann")
 	c.MustRC("settings", "max_bundle_bytes", "1048576")
 	u.finished("sh -c 'mkdir -p out; yes | head -c 2000000 >out/model.pt; false'")
-	u.wants("rc run "+u.says(2, "rc run true", `added "out/model.pt".*\n.*add (--from .*)\n.*--ignore-changes`)+" head -1 out/model.pt", "y")
+	u.wants("rc run "+u.says(2, "rc run true", `wrote "out/model.pt".*\n.*add (--from .*)\n.*--ignore-changes`)+" head -1 out/model.pt", "y")
 }
 
 func TestAModelBesideTheProjectKeepsJobsOnItsHost(t *testing.T) {

@@ -32,8 +32,9 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	// The backup equals the last download.
 	u.must("rc run sh train worse; rc run touch out/final/stray.json")
 	u.wants("sh show", "good\ngood")
-	// The first choice keeps the host's version.
-	u.must(u.says(2, restore+"rc run true", `which you replaced\s+[^:]*: (.*)`) + " --yes")
+	// The first choice restores the host's version, and the second backs it up.
+	u.wants(u.says(2, restore+"rc run true", `which you replaced\s+[^:]*: (.*)`)+"; rc run sh show; sh show; head -qn1 .rc/displaced/*/out/final/[cm]*", "worse\nworse\nworse\nworse\ngood\ngood")
+	u.must(u.says(2, restore+"rc run true", `Back up the version[^:]*: (.*)`) + " --yes")
 	u.wants("head -qn1 .rc/saved/*/out/final/[cm]*", "worse\nworse")
 	u.wants("rc run sh -c 'sh show; ls out/final'", "good\ngood\nconfig.json\nmodel.pt")
 	u.must("mkdir out/one; echo 1 >out/one/last.ckpt; truncate -s 11M out/one/last.ckpt; rc volume sync out/one --yes")
@@ -42,14 +43,17 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 
 	// The job's weights were never fetched.
 	u.must("rc wait $(rc run --detach sh -c 'mkdir out/new; echo bad >out/new/w.pt'); mkdir out/new; echo good >out/new/w.pt")
-	u.must(u.says(2, "rc run true", `"out/new/w.pt", which you replaced\s+[^:]*: (.*)`) + " --yes")
+	u.must(u.says(2, "rc run true", `"out/new/w.pt", which you replaced(?s:.*?)Back up the version[^:]*: (.*)`) + " --yes")
 	u.wants("rc run cat out/new/w.pt; cat .rc/saved/*/out/new/w.pt", "good\nbad")
 	u.wantsNoWarning("rc volume clear out/new --yes >/dev/null 2>&1; echo toy >out/new/w.pt; rc run true; rm -r out/new")
 
 	// A deleted run starts again, and the first choice keeps its weights.
 	u.must("rc run sh -c 'mkdir -p out/two/ck; echo 1 >out/two/a.log; truncate -s 11M out/two/ck/last.ckpt'; rm -r out/two")
-	u.must(u.says(2, "rc run true", `weights in "out/two", which you deleted\s+[^:]*: (.*)`) + " --yes")
-	u.must("rc run test ! -e out/two; test -s .rc/saved/*/out/two/ck/last.ckpt")
+	remove := u.says(2, "rc run true", `weights in "out/two", which you deleted\s+[^:]*: (.*)`)
+	u.must(remove + "; rc run test ! -e out/two; test -s .rc/saved/*/out/two/ck/last.ckpt")
+	// Repeating that line would delete weights that it has not saved.
+	u.says(1, "rc run sh -c 'mkdir -p out/two/ck; truncate -s 12M out/two/ck/last.ckpt'; "+remove, "mkdir")
+	u.must("rc run test -s out/two/ck/last.ckpt; rc volume clear out/two --yes; rm -rf out/two")
 
 	// Weights that exist only on the host are never deleted.
 	u.must("rc run touch out/final/optimizer.pt; rm -f out/final/optimizer.pt; echo edited >out/final/config.json")

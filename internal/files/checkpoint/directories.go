@@ -2,6 +2,12 @@ package checkpoint
 
 import "strings"
 
+// IsModel is like IsWeights, but counts a large file only if its path suggests a model.
+func IsModel(name string, size int64) bool {
+	isNamed := hasWord(strings.ToLower(name), weightsWords)
+	return HasModelExtension(name) || ShardSet(name) != "" || (isNamed && IsWeights(name, size))
+}
+
 // SuggestsData reports whether a path suggests a dataset or a cache. Its .pt, .bin and .pkl files
 // are then probably no models.
 func SuggestsData(name string) bool {

@@ -148,8 +148,11 @@ func (t *transfer) explain(f fetchplan.Folder) suggest.Message {
 		return suggest.Textf("your %s is in the way", cause).With(force)
 	case fetchplan.OtherRun:
 		other := t.record.Outputs[f.Cause].By.ID
-		if t.input.Job.Before(t.record.Outputs[f.Cause].By) {
-			return suggest.Textf("%s is from the later job %s", cause, other).With(force.Labeled("To go back to the results of " + t.id))
+		isOlder := func(r *result) bool {
+			return r.name == f.Cause && r.Modified.UnixNano() < t.record.Outputs[r.name].Modified
+		}
+		if slices.ContainsFunc(t.results, isOlder) {
+			force = force.Labeled("Go back to the older results of " + t.id)
 		}
 		if t.job.Repeats != "" {
 			return suggest.Textf("%s is from %s, and the rerun started with older files", cause, other).

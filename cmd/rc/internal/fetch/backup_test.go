@@ -56,6 +56,17 @@ func TestBackupKeepsALaterEditAndItsDatabaseWhole(t *testing.T) {
 	p.wantDisplaced(report, "study.db-wal", "job")
 }
 
+func TestBackupKeepsTheFilesOfACheckpointTogether(t *testing.T) {
+	p := newMirror(t)
+	r := p.start(1, "out/config.json", "job", "out/model.pt", "job")
+	for name, age := range map[string]time.Duration{"out/config.json": -time.Minute, "out/model.pt": time.Minute} {
+		p.write(name, "mine")
+		must(t, os.Chtimes(filepath.Join(p.dir, name), time.Time{}, r.job.SubmittedAt.Add(age)))
+	}
+	p.wantDisplaced(r.fetch(backedUp), "out/config.json", "job")
+	p.has("out/config.json:mine out/model.pt:mine")
+}
+
 func TestResultsThatALaterJobSupersedesCauseNoWarning(t *testing.T) {
 	p := newMirror(t)
 	first, second := p.start(1, "out/last.pt", "1"), p.start(2, "out/last.pt", "2")

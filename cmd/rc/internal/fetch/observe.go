@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/cmd/rc/internal/local/mirror"
+	"rcd/internal/files/checkpoint"
 	"rcd/internal/files/worktree"
 )
 
@@ -100,6 +100,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	}
 	for _, r := range slices.Concat(t.results, t.unchosen) {
 		planned := r.planned()
+		planned.Modified, planned.IsModel = r.Modified, checkpoint.IsModel(r.name, r.Bytes)
 		planned.Named = t.fromVolume && t.isNamed(r.name)
 		if r.contents != "" && fetchplan.IsGitignore(r.name) {
 			t.observe(r.name) // first, so that apply notices a later edit
@@ -166,7 +167,7 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	entry.Backup = t.isBackup(name, entry.Size)
 	t.input.Sent[name] = false
 	if entry.Contents != "" {
-		entry.Newer = t.Backup && t.isNewerThanJob(name, entry.Contents)
+		entry.Modified = t.observed[name].ModTime()
 		last := t.ledger.Get(t.to.Absolute(name))
 		// Jobs share a volume, so it may replace a version that was fetched from any earlier job.
 		sameJob := last.Submit == t.to.Submit || t.fromVolume
@@ -185,14 +186,6 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	}
 	t.input.Local[name] = entry
 	return entry
-}
-
-// isNewerThanJob returns fetchplan.Entry.Newer for an observed file or link.
-func (t *transfer) isNewerThanJob(name, contents string) bool {
-	if output := t.input.Outputs[name]; output.Contents == contents && !output.IsAdopted() {
-		return t.input.Job.Before(output.By)
-	}
-	return t.observed[name].ModTime().After(cmp.Or(t.origin.Submitted, t.job.SubmittedAt))
 }
 
 // inspect describes a local entry. It obtains the FileInfo before hashing, so that apply detects an

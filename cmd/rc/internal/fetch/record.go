@@ -29,7 +29,7 @@ func (t *transfer) deliverMirrored(ctx context.Context, record *mirror.Record) e
 	}
 	plan = t.apply(plan)
 	t.recordOutcome(plan, gone)
-	t.markContinued(ctx, plan)
+	t.recordContinued(ctx, plan)
 	t.reportFolders(plan)
 	slices.Sort(t.report.Deleted)
 	expireTrash(t.to.root, time.Now())
@@ -168,9 +168,9 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	t.record.Jobs[t.input.Job.Job] = progress
 }
 
-// markContinued records which unfetched jobs this job's models supersede, so that rc stops suggesting them.
-func (t *transfer) markContinued(ctx context.Context, plan fetchplan.Plan) {
-	wroteModel := slices.ContainsFunc(t.results, func(r *result) bool { return checkpoint.IsWeights(r.name, r.Bytes) })
+// recordContinued sets Progress.Continued for the jobs whose training this one continued.
+func (t *transfer) recordContinued(ctx context.Context, plan fetchplan.Plan) {
+	wroteModel := slices.ContainsFunc(t.results, func(r *result) bool { return checkpoint.IsModel(r.name, r.Bytes) })
 	hasConflict := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Diverted != "" && !f.Behind })
 	if len(t.sources) == 0 || !t.ended || !wroteModel || hasConflict {
 		return

@@ -67,8 +67,21 @@ func (r *Tracker) checkChanges(changes []change) error {
 			}
 		}
 	}
-	steps := slices.Concat(harmless, others, suggest.AdviceList("Submit anyway, and ignore these changes from now on: "+r.ignoreOption()))
+	steps := slices.Concat(joinCommands(harmless), others, suggest.AdviceList("Submit anyway, and ignore these changes from now on: "+r.ignoreOption()))
 	return &failure.State{Exit: failure.ExitUsage, Code: CodeFilesDiffer, Text: strings.Join(texts, "; "), Steps: steps}
+}
+
+// joinCommands merges consecutive steps into one line where possible, so that pasting it resolves all changes.
+func joinCommands(steps []suggest.Step) (joined []suggest.Step) {
+	for _, step := range steps {
+		last := len(joined) - 1
+		if last < 0 || joined[last].Args == nil || step.Args == nil || joined[last].Dir != step.Dir || step.AppendTo != "" {
+			joined = append(joined, step)
+			continue
+		}
+		joined[last] = joined[last].And(step).Labeled(joined[last].Label + "; " + strings.ToLower(step.Label[:1]) + step.Label[1:])
+	}
+	return joined
 }
 
 // ignoreOption says how to set IgnoreChanges.

@@ -52,8 +52,8 @@ func TestOneRefusalHasAllChangesAndTheHarmlessChoicesFirst(t *testing.T) {
 		for _, step := range steps {
 			commands = append(commands, step.Command)
 		}
-		want := []string{"rc fetch j-1", "rc volume sync data", "rc volume clear out", ""}
-		if !slices.Equal(commands, want) || !strings.HasSuffix(steps[3].Label, wayPast) {
+		want := []string{"rc fetch j-1 && rc volume sync data", "rc volume clear out", ""}
+		if !slices.Equal(commands, want) || !strings.HasSuffix(steps[2].Label, wayPast) {
 			t.Errorf("got the steps %v, want %q and %s", steps, want, wayPast)
 		}
 	}

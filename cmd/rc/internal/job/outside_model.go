@@ -38,7 +38,7 @@ func (r *Tracker) checkOutsideModels(ctx context.Context, o client.SubmitOptions
 		if unfetched, found := s.outside.Load(j); found {
 			m, _ = unfetched.(*model.OutsideModel)
 		}
-		if m != nil && !r.hasVolumeFor(s.dir, m.Path) {
+		if m != nil && !r.hasVolumeFor(s.dir, m.Path) && !r.wasIgnored(change{key: keyOfOutside(m)}) {
 			writers[m.Path], newest[m.Path] = j.ID, m
 		}
 	}
@@ -53,6 +53,8 @@ func (r *Tracker) checkOutsideModels(ctx context.Context, o client.SubmitOptions
 	}
 	return err
 }
+
+func keyOfOutside(m *model.OutsideModel) string { return "model in " + m.Path }
 
 // hasVolumeFor reports whether the job has a volume at, above or below an absolute path.
 func (r *Tracker) hasVolumeFor(project, name string) bool {
@@ -95,7 +97,7 @@ func (r *Tracker) describeOutsideModel(project, writer string, m *model.OutsideM
 		name = m.Path
 	}
 	name = filepath.ToSlash(name)
-	c := change{key: "model in " + m.Path}
+	c := change{key: keyOfOutside(m)}
 	c.text = fmt.Sprintf("%s wrote a model to %q, which is outside the project and only on %s, but this job may run on another host", writer, name, m.Host)
 	if !checkpoint.HasModelExtension(name) { // a volume is a directory
 		add := suggest.RC("Make it a volume, so that jobs run on "+m.Host, "volume", "add", r.MountPointArgument(project, model.Volume{Path: name}), "--on", m.Host, "--dir", m.Dir)

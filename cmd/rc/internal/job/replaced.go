@@ -32,7 +32,7 @@ const (
 type replacement struct {
 	*earlierJob
 	names []string // replaced or deleted files, sorted
-	added []string // models that the upload lacks, sorted
+	added []string // see upload.addedBy
 	// unlisted is why the job's results could not be listed. names then has all files that the job had.
 	unlisted  error
 	aside     bool // the job's versions are in a directory such as j-12/
@@ -317,13 +317,16 @@ func (r *Tracker) findAside(ctx context.Context, s *search) (found []*replacemen
 func (r *Tracker) withoutSuperseded(ctx context.Context, o client.SubmitOptions, found []*replacement) ([]*replacement, error) {
 	slices.SortFunc(found, func(a, b *replacement) int { return a.Compare(b.Job) })
 	sources, known := r.sources(o), map[string]*earlierJob{}
-	settled := map[string]bool{}
+	newest := map[string]*replacement{}
 	var failed error
 	for _, f := range slices.Backward(found) {
 		isSettled := func(name string) bool {
-			ids, wasSettled := sourcesOf(name, sources), settled[name]
-			settled[name] = true
-			if wasSettled || slices.Contains(ids, f.ID) || failed != nil {
+			if later := newest[name]; later != nil && (later.Changed == nil || !later.Changed[name].Before(f.Changed[name])) {
+				return true
+			}
+			newest[name] = f
+			ids := sourcesOf(name, sources)
+			if slices.Contains(ids, f.ID) || failed != nil {
 				return true
 			}
 			var provided bool

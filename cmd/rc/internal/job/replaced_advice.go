@@ -2,6 +2,8 @@ package job
 
 import (
 	"fmt"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -64,7 +66,7 @@ func (f *replacement) change() change {
 	if replaced := slices.DeleteFunc(slices.Clone(f.names), f.deletes); len(replaced) > 0 {
 		names, verb = replaced, "replaced"
 	} else if len(f.added) > 0 {
-		names, verb, effect = f.added, "added", "not see that"
+		names, verb, effect = f.added, "wrote", "not see that"
 	}
 	files := fmt.Sprintf("%q", names[0])
 	if more := len(names) - 1; more > 0 {
@@ -126,7 +128,8 @@ func (r *Tracker) inheritStep(o client.SubmitOptions, u *upload, found []*replac
 		sources = slices.Clone(r.again.sources)
 	}
 	for _, f := range found {
-		if !f.remains || f.state.NoResults {
+		missesDeletion := u.tree == nil && slices.ContainsFunc(f.names, f.deletes) // --from deletes nothing
+		if !f.remains || f.state.NoResults || missesDeletion {
 			return nil
 		}
 		if !f.isUnfinished() && f.state.State != model.JobSucceeded.String() {
@@ -138,10 +141,15 @@ func (r *Tracker) inheritStep(o client.SubmitOptions, u *upload, found []*replac
 			continue
 		}
 		for _, name := range slices.Concat(f.names, f.added) { // its other files would replace newer ones
+			if dir := path.Dir(name); !exists(filepath.Join(u.dir, dir)) {
+				name = dir
+			}
 			sources = append(sources, f.ID+":"+name)
 		}
 	}
-	if _, tooMany := model.ParseSources(model.SourceIDs(slices.Concat(o.From, sources))); tooMany != nil {
+	sources = slices.Compact(sources)
+	_, paths, invalid := model.ParseSourcePaths(slices.Concat(o.From, sources))
+	if invalid != nil || len(paths) > model.MaxSourcePaths || strings.Contains(strings.Join(sources, ""), ",") {
 		return nil
 	}
 	option := "--from " + textfmt.ShellWord(strings.Join(sources, ","))

@@ -10,7 +10,6 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/local/mirror"
-	"rcd/internal/files/checkpoint"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -37,7 +36,7 @@ func Continues(ctx context.Context, c *client.Client, j *wire.Job, candidates []
 	return continued
 }
 
-// markContinued reduces the files of a job that another has continued to the models that have no later
+// markContinued reduces the files of a job that another has continued to those that have no later
 // version in u. The other job may have left best.pt unchanged, or have written to another directory.
 func (f *replacement) markContinued(u *upload) {
 	later := map[string]bool{}
@@ -47,7 +46,7 @@ func (f *replacement) markContinued(u *upload) {
 		}
 	}
 	f.continued = true
-	f.names = slices.DeleteFunc(f.names, func(name string) bool { return f.deletes(name) || !checkpoint.HasModelExtension(name) })
+	f.names = slices.DeleteFunc(f.names, f.deletes)
 	f.added = slices.DeleteFunc(f.added, func(name string) bool { return later[seriesOf(name)] })
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +31,7 @@ type submitLoop struct {
 
 // currentLoop returns the loop that o may continue. all lists the project's jobs, oldest first.
 func (r *Tracker) currentLoop(o client.SubmitOptions, all []mirror.Job) submitLoop {
-	loop := submitLoop{next: digestRun(o.Command, o.Env, o.Cwd), awaited: r.awaited(o)}
+	loop := submitLoop{next: r.digestNext(o), awaited: r.awaited(o)}
 	if !r.Detached || len(loop.awaited) > 0 {
 		return loop
 	}
@@ -87,11 +89,38 @@ func (d runDigest) isVariantOf(other runDigest) bool {
 	return d.Program == other.Program && d.Whole != other.Whole
 }
 
+// digestNext returns the digest of the new job, as the cluster will show it.
+func (r *Tracker) digestNext(o client.SubmitOptions) runDigest {
+	command, env, secrets := o.Command, map[string]string{}, o.Secrets
+	maps.Copy(env, o.Env)
+	if r.again != nil {
+		changes := r.again.Changes
+		if len(changes.Command) > 0 {
+			command = changes.Command
+		}
+		maps.Copy(env, r.again.job.Env)
+		maps.Copy(env, changes.Env)
+		secrets = slices.Concat(r.again.job.Secrets, changes.Secrets, changes.UnsetEnv)
+	}
+	maps.DeleteFunc(env, func(name, _ string) bool { return slices.Contains(secrets, name) })
+	return digestRun(command, env, o.Cwd)
+}
+
+// resumeWord matches an argument or a variable that asks for a checkpoint, unless noResumeWord does too.
+var (
+	resumeWord   = regexp.MustCompile(`(?i)(^|[^a-z])(resume|last|latest)([^a-z]|$)`)
+	noResumeWord = regexp.MustCompile(`(?i)^--no[-_]|=(false|none|null|0|)$|(save|keep|drop)[-_]la`)
+)
+
 func digestRun(command []string, env map[string]string, cwd string) runDigest {
 	words := commandWords(command, env)
+	settings := slices.Clone(words)
+	for name, value := range env {
+		settings = append(settings, name+"="+value)
+	}
 	return runDigest{
-		Program: sha256.Sum256(fmt.Appendf(nil, "%q", programOf(words))),
-		Resumes: slices.ContainsFunc(words, func(word string) bool { return strings.Contains(word, "resume") }),
+		Program: sha256.Sum256(fmt.Appendf(nil, "%q %q", programOf(words), cwd)),
+		Resumes: slices.ContainsFunc(settings, func(word string) bool { return resumeWord.MatchString(word) && !noResumeWord.MatchString(word) }),
 		Whole:   sha256.Sum256(fmt.Appendf(nil, "%q %q %q", command, env, cwd)),
 	}
 }
@@ -102,7 +131,7 @@ func commandWords(command []string, env map[string]string) []string {
 }
 
 // stages are words that select a step of a pipeline, as in main.py train, mode=eval or --test-only.
-var stages = []string{"eval", "evaluate", "export", "fit", "generate", "infer", "predict", "test", "train", "val", "validate"}
+var stages = []string{"eval", "evaluate", "evaluation", "export", "fit", "generate", "infer", "inference", "predict", "test", "train", "val", "validate"}
 
 // programOf returns the words of a command that name a program or a stage. It omits options with
 // their values, and has "" for any other word, which may be a parameter or inline code.

@@ -28,6 +28,8 @@ func TestOnlyTheSameProgramInAnUnbrokenLoopIsIndependent(t *testing.T) {
 		{"python train.py", "python train.py --resume", []time.Duration{1}, false},
 		{"python main.py --eval-steps 5", "python main.py --eval-steps 5 --eval-only", []time.Duration{1}, false},
 		{"python main.py --config configs/train.yaml", "python main.py --config configs/eval.yaml", []time.Duration{1}, false},
+		{"python train.py", "python train.py --ckpt_path last", []time.Duration{1}, false},
+		{"python train.py", "python train.py resume=false --save-last data/resumes.csv", []time.Duration{1}, true},
 		{"make train", "make eval", []time.Duration{1}, false},
 		{"rc slurm batch train.sbatch", "rc slurm batch eval.sbatch", []time.Duration{1}, false},
 	} {

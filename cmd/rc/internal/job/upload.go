@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/cmd/rc/internal/local/ledger"
 	"rcd/cmd/rc/internal/local/localchanges"
@@ -67,13 +68,12 @@ func isByproduct(name string) bool {
 	return isReport || localchanges.IsCache(name) || slices.Contains(strings.Split(name, "/"), "wandb")
 }
 
-// addedBy returns the models that a finished job wrote and that the upload lacks, sorted. It omits
-// those that no fetch would add to the upload.
+// addedBy returns the models that a finished job wrote without having this upload's version, sorted. It
+// omits those that a fetch would not put into the upload.
 func (u *upload) addedBy(j *earlierJob) (names []string) {
 	for name, modified := range j.Changed {
-		_, isSent := u.generated[name]
-		isModel := !modified.IsZero() && checkpoint.IsWeights(name, j.Sizes[name]) && !isByproduct(name)
-		if isModel && !isSent && j.keeps(name) && !u.tree.Excludes(name, false) && !u.hasNewer(j, name) {
+		isModel := !modified.IsZero() && checkpoint.IsModel(name, j.Sizes[name]) && !isByproduct(name)
+		if isModel && j.keeps(name) && !u.had(j, name) && !u.tree.Excludes(name, false) && u.wouldFetch(name, modified) {
 			names = append(names, name)
 		}
 	}
@@ -81,14 +81,14 @@ func (u *upload) addedBy(j *earlierJob) (names []string) {
 	return names
 }
 
-// hasNewer reports whether a fetch of j would leave the local state of a path that j added.
-func (u *upload) hasNewer(j *earlierJob, name string) bool {
+// wouldFetch reports whether rc fetch --backup would put a job's new file in place.
+func (u *upload) wouldFetch(name string, modified time.Time) bool {
 	local := filepath.Join(u.dir, name)
 	info, err := os.Lstat(local)
 	if u.record == nil { // only the ledger shows that the user has fetched the file, and then deleted it
-		return err == nil || ledger.New().Get(local) != ledger.Record{}
+		return err != nil && ledger.New().Get(local) == ledger.Record{}
 	}
-	return err == nil && info.ModTime().UnixMilli() > j.SubmittedMS
+	return err != nil || info.ModTime().Before(modified.Truncate(time.Microsecond))
 }
 
 // modelFolders returns the top-level directories from which the upload has generated models.

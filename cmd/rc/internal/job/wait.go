@@ -121,7 +121,7 @@ func (w *Waiter) Wait(ctx context.Context) error {
 			if view.Job.State == "queued" && len(w.Seen) == 1 {
 				update(view) // these messages do not contain the job ID
 			} else {
-				stop()
+				update(&wire.JobView{}) // drops a withheld reason
 			}
 			contact.update(w.Cluster, view)
 			attempts.update(w.emit, &view.Job)

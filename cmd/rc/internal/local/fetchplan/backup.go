@@ -2,35 +2,40 @@ package fetchplan
 
 import (
 	"cmp"
+	"path"
 	"slices"
 )
 
-// This file implements --backup with --mirror. The project ends up as if the jobs had run on this
-// machine in the order of their submission. Unlike --force, it leaves the other files of a competing
-// run in place, and never replaces a newer version, so a refusal can recommend it without reservation.
+// This file implements --backup with --mirror: the last write to a path wins, as among local runs.
+// Unlike --force, it never replaces a newer model, and leaves a competing run's other files in place.
 
-// displaceOlder moves aside the local entries that conflict with newer results.
-func (p *planner) displaceOlder(folder string, results []Result) {
+// settleConflicts moves aside the local entries that lose a conflict with one of a folder's results,
+// and records the results that lose.
+func (p *planner) settleConflicts(folder string, results []Result) {
+	// A checkpoint's other files follow its weights, and a database's journals follow it.
+	directories, databases := map[string]bool{}, map[string]bool{}
+	databaseOf := func(r Result) string { return cmp.Or(DatabaseOf(r.Name), r.Name) }
+	results = slices.DeleteFunc(slices.Clone(results), func(r Result) bool { return r.Kind == Dir })
 	for _, r := range results {
-		if r.Kind == Dir || p.isOutranked(r) {
-			continue
-		}
-		for _, name := range p.conflictsOf(r) {
-			p.displace(folder, name, p.whyForeign(name))
+		conflicts := p.conflictsOf(r)
+		loses := slices.ContainsFunc(conflicts, func(name string) bool { return p.local(name).Modified.After(r.Modified) })
+		databases[databaseOf(r)] = databases[databaseOf(r)] || loses
+		if r.IsModel && len(conflicts) > 0 {
+			directories[path.Dir(r.Name)] = directories[path.Dir(r.Name)] || loses
 		}
 	}
-}
-
-// isOutranked reports whether a result conflicts with a newer local entry. A database and its
-// journals get the same answer, so that they stay together.
-func (p *planner) isOutranked(r Result) bool {
-	if r.Kind == Dir {
-		return false
+	for _, r := range results {
+		conflicts := p.conflictsOf(r)
+		loses, followsWeights := directories[path.Dir(r.Name)]
+		hasJournal := DatabaseOf(r.Name) != "" || len(p.journalsOf(r.Name)) > 0 || slices.ContainsFunc(Journals(r.Name), func(name string) bool { return p.written[name] })
+		if !followsWeights || len(conflicts) == 0 || hasJournal {
+			loses = databases[databaseOf(r)]
+		}
+		p.outranked[r.Name] = loses
+		if !loses {
+			for _, name := range conflicts {
+				p.displace(folder, name, p.whyForeign(name))
+			}
+		}
 	}
-	database := cmp.Or(DatabaseOf(r.Name), r.Name)
-	return slices.ContainsFunc(slices.Concat(p.conflictsOf(r), []string{database}, p.journalsOf(database)), func(name string) bool {
-		local := p.local(name)
-		isIdentical := name == r.Name && local.Contents == r.Contents
-		return local.Newer && !isIdentical && !p.wasGiven(name)
-	})
 }

@@ -14,7 +14,7 @@ func (p *planner) planResult(i int) Step {
 	case Missing, Postponed:
 		return Step{Path: r.Name, Action: Skip, Reason: NotDownloaded}
 	}
-	if p.Job.Backup && p.Job.Mirror && p.isOutranked(r) {
+	if p.outranked[r.Name] {
 		return Step{Path: r.Name, Action: SaveAlongside, Reason: Newer, Result: i, Replaces: New}
 	}
 	step := p.firstUsableName(i, r.Name)

@@ -48,7 +48,7 @@ func (p *planner) planFolder(name string, members []int) Folder {
 		if p.Job.Force && folder.Diverted == "" {
 			p.planDisplacements(name, results)
 		} else if p.Job.Backup && folder.Diverted == "" {
-			p.displaceOlder(name, results)
+			p.settleConflicts(name, results)
 		}
 	}
 	p.plan.Folders = append(p.plan.Folders, folder)

@@ -4,6 +4,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/cmd/rc/internal/local/mirror"
 	"rcd/internal/text/slashpath"
@@ -133,6 +134,9 @@ type Result struct {
 	// Extends is set for a log whose new version is the local file with more data appended. Its
 	// value is the local file's Contents fingerprint.
 	Extends string
+	// Modified and IsModel are only needed for Job.Backup.
+	Modified time.Time
+	IsModel  bool
 }
 
 // IsData reports whether the result is a regular file other than a .gitignore or a reserved file.
@@ -153,9 +157,8 @@ type Entry struct {
 	// Backup is set for a checkpoint file that was downloaded from a volume. A result replaces such
 	// a file only if Result.Named is set, or if Result.Extends shows that it only appends data.
 	Backup bool
-	// Newer is set if a later job wrote the entry, or the user changed it after the submission. It is
-	// only needed for Job.Backup.
-	Newer bool
+	// Modified is only needed for Job.Backup.
+	Modified time.Time
 }
 
 // Download is the version of a file that rc last wrote.

@@ -98,7 +98,7 @@ type Plan struct {
 func Make(in Input) (plan Plan, unknown []string) {
 	p := &planner{
 		Input: in, unknown: map[string]bool{}, displaced: map[string]bool{},
-		written: map[string]bool{}, placed: map[string]string{},
+		written: map[string]bool{}, placed: map[string]string{}, outranked: map[string]bool{},
 	}
 	for _, r := range in.Results {
 		if r.State != Unrequested {
@@ -133,6 +133,7 @@ type planner struct {
 	placed    map[string]string // each result's destination, once decided
 	deleting  map[string]bool   // paths to delete unless their folder is diverted
 	displaced map[string]bool   // paths that earlier steps vacate
+	outranked map[string]bool   // results that lose against a newer local version
 }
 
 func (p *planner) add(folder string, s Step) {

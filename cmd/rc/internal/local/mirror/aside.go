@@ -77,7 +77,8 @@ func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings 
 	}
 	slices.SortFunc(jobs, Job.compare)
 	for _, j := range slices.Compact(jobs) {
-		if !r.receivesAside(tree, j, sources) && !r.IsSuperseded(j, maps.Keys(r.Aside[j].Entries)) {
+		changes, _ := r.ChangesAside(j)
+		if !r.receivesAside(tree, j, sources) && !r.IsSuperseded(j, changes) {
 			dir := textfmt.ShellWord(argument(filepath.Join(r.root.Name(), j.ID)))
 			warnings = append(warnings, suggest.Textf("this job will not see the results in %s/; delete that directory if you do not need them", dir).With(ForceStep(j.ID)))
 		}

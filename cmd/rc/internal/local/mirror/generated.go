@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"iter"
 	"time"
 
 	"rcd/internal/files/checkpoint"
@@ -22,7 +21,8 @@ func (g Generated) IsOlderThan(modified time.Time) bool {
 	return g.Modified < modified.Truncate(time.Microsecond).UnixNano() // Windows drops nanoseconds
 }
 
-// HasUnfetched reports whether any job may have results that are not in place.
+// HasUnfetched reports whether any job may have results that are not in place, or wrote a model
+// outside the project.
 func (r *Record) HasUnfetched() bool {
 	for _, progress := range r.Jobs {
 		if progress.NeedsReminder() || progress.OutsideModel != nil {
@@ -93,10 +93,11 @@ func (r *Record) ChangesAside(j Job) (changes map[string]time.Time, sizes map[st
 	return changes, sizes
 }
 
-// IsSuperseded reports whether the project has newer models than those of a job, which wrote names.
-func (r *Record) IsSuperseded(j Job, names iter.Seq[string]) bool {
-	for name := range names {
-		if checkpoint.HasModelExtension(name) && j.Before(r.Outputs[name].By) {
+// IsSuperseded reports whether a job was continued, or the project has a newer version of one of its
+// models from another job. changes has the modification times of the job's files.
+func (r *Record) IsSuperseded(j Job, changes map[string]time.Time) bool {
+	for name, modified := range changes {
+		if o := r.Outputs[name]; checkpoint.HasModelExtension(name) && !modified.IsZero() && o.By != j && o.Modified > modified.UnixNano() {
 			return true
 		}
 	}

@@ -75,7 +75,7 @@ type Progress struct {
 	// Unmarked is set if a postponed file is missing from Record.Unfetched, because a newer parallel
 	// job wrote the same path.
 	Unmarked bool
-	// Continued is set once the project has a model from a job that continued this job's training.
+	// Continued is set once a job that continued this job's training has been fetched.
 	Continued bool
 	// OutsideModel is set if the job has written a model beside the project.
 	OutsideModel *model.OutsideModel
