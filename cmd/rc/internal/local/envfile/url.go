@@ -24,19 +24,21 @@ var placeholder = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\$?\{+[^{}@]*\}+|\$\([^()@]*\)|\$\w+|` + "`[^`@]*`" + `|%(?:\(\w+\))?s|["']\+[^@+]*\+["']`)
 })
 
-// passwordPlaces match a URL whose password follows the user name, or is a parameter. Database
-// drivers accept unescaped characters such as / and @ in the first.
+// passwordPlaces match a URL whose password follows the user name, is a parameter, or replaces the
+// user name. Database drivers accept unescaped characters such as / and @ in the first form.
 var passwordPlaces = sync.OnceValue(func() []*regexp.Regexp {
 	return []*regexp.Regexp{
 		regexp.MustCompile(`^(://[^\s:/?#\[,]*:)([^\s@]*(?:@[^\s@/?,]+)*)(@[\w.:/%~+-]*)`),
 		regexp.MustCompile(`^(://[^\s"',]*?[?&;](?i:password|passwd|pwd)=)([^\s&;"']*)()`),
+		regexp.MustCompile(`^(://)([\w-]+)((?::|:x-oauth-basic)?@[\w.:/%~+-]*)`),
 	}
 })
 
 // notPassword matches what can stand in the place of a password: nothing but placeholders or
-// asterisks, or the rest of a URL that has an @ after its port or in its Windows path.
+// asterisks, GitHub's filler after a token, or the rest of a URL that has an @ after its port or in
+// its Windows path.
 var notPassword = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^[\x00"'\\*]*$|^(?:\d{1,5}|["']?\x00+)[/?,;"']|^\\|^/\w+/`)
+	return regexp.MustCompile(`^[\x00"'\\*]*$|^x-oauth-basic$|^(?:\d{1,5}|["']?\x00+)[/?,;"']|^\\|^/\w+/`)
 })
 
 // PasswordURLs returns the URLs in a text that contain a password, in their order.
@@ -58,7 +60,8 @@ func PasswordURLs(text string) (urls []PasswordURL) {
 			}
 			isImageTag := strings.HasPrefix(parts[3], "@sha256:")
 			isRepository := strings.HasPrefix(parts[1], "://git@") // as in git@host:team/repo@v1
-			if isImageTag || isRepository {
+			isUserName := parts[1] == "://" && (!strings.Contains(text[start:at], "http") || !isRandom(parts[2]))
+			if isImageTag || isRepository || isUserName {
 				continue
 			}
 			from := at + len(parts[1])

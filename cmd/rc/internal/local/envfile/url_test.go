@@ -12,6 +12,12 @@ func TestOnlyAURLWithAWrittenPasswordIsFound(t *testing.T) {
 		`{"ui":"http://box:80","db":"amqp://a:b@c"}`:        {"amqp://a:", "b", "@c"},
 		"$(curl https://a:b@c)":                             {"https://a:", "b", "@c"},
 		"jdbc:postgresql://db/x?user=ann&password=pw&ssl=1": {"postgresql://db/x?user=ann&password=", "pw", ""},
+		"git+https://ghp_4f1c9a7e5b2d8c3a@hub/a@v1":         {"git+https://", "ghp_4f1c9a7e5b2d8c3a", "@hub/a"},
+		"https://4f1c9a7e5b2d8c3a:x-oauth-basic@hub":        {"https://", "4f1c9a7e5b2d8c3a", ":x-oauth-basic@hub"},
+
+		"https://$TOKEN:x-oauth-basic@hub":   {},
+		"https://machine-learning-team@hub":  {},
+		"abfss://4f1c9a7e5b2d8c3a@lake/data": {},
 
 		"postgresql://ann@db:5432/x":                    {},
 		"postgresql://ann:@db/x":                        {},
