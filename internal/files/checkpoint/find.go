@@ -10,12 +10,12 @@ import (
 )
 
 // weightsWords tell weights without a model extension, such as last.pth.tar, from other large files.
-var weightsWords = []string{"checkpoint", "chkpt", "ckpt", "model", "nemo", "param", "pt", "pth", "snapshot", "weight"}
+var weightsWords = []string{"checkpoint", "chkpt", "ckpt", "model", "nemo", "onnx", "param", "pt", "pth", "snapshot", "weight"}
 
 // Found lists the checkpoints among temporary files, by their full paths.
 type Found struct {
 	Models     []string
-	Companions []string // the small files beside a model
+	Companions []string // see isCompanion
 }
 
 // Find searches a temporary directory for checkpoints. Large scratch files are common there, so it
@@ -28,12 +28,12 @@ func Find(root string) (found Found, _ error) {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ENAMETOOLONG):
 		case err != nil:
 			return err
-		case e.IsDir() && e.Name() == "site-packages": // its .pth files are no models
+		case e.IsDir() && e.Name() == "site-packages": // its .pth files are not models
 			return fs.SkipDir
 		case !e.Type().IsRegular(), IsReport(e.Name()):
 		case isModel(strings.TrimPrefix(file, root), e):
 			found.Models, hasModel[filepath.Dir(file)] = append(found.Models, file), true
-		case filepath.Dir(file) != root, slices.Contains([]string{".json", ".index"}, filepath.Ext(file)): // every program writes to the root
+		case isCompanion(e, filepath.Dir(file) == root):
 			others = append(others, file)
 		}
 		return nil
@@ -43,12 +43,19 @@ func Find(root string) (found Found, _ error) {
 }
 
 func isModel(name string, e fs.DirEntry) bool {
-	if HasModelExtension(name) || ShardSet(name) != "" {
-		return true
-	}
-	if !hasWord(strings.ToLower(name), weightsWords) {
-		return false
-	}
+	return HasModelExtension(name) || ShardSet(name) != "" || (hasWord(strings.ToLower(name), weightsWords) && !isSmall(e))
+}
+
+// isCompanion reports whether a model in the same directory may need a file. Every program writes to
+// the root, so only the name counts there.
+func isCompanion(e fs.DirEntry, inRoot bool) bool {
+	name := strings.ToLower(e.Name())
+	neededWords := slices.Concat(modelWords, weightsWords, []string{"added", "index", "merges", "metadata", "special"})
+	secretWords := []string{"credential", "env", "key", "netrc", "password", "pem", "rsa", "secret", "token"}
+	return hasWord(name, neededWords) || (!inRoot && !hasWord(name, secretWords) && isSmall(e))
+}
+
+func isSmall(e fs.DirEntry) bool {
 	info, err := e.Info()
-	return err == nil && IsWeights(name, info.Size())
+	return err != nil || info.Size() <= SmallFile
 }
