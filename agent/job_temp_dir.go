@@ -109,7 +109,7 @@ func (a *agent) enterTempDir(j *job, spec *shim.Spec, ordered *wire.StartJob, as
 }
 
 // shortenTempForRay sets RAY_TMPDIR if rc's TMPDIR is too long for Ray, unless the submitter or the
-// host has set it. It is a link to TMPDIR, because Ray also spills large objects there. A container
+// host has set it. The value is a link to TMPDIR, because Ray also spills large objects there. A container
 // cannot see the link, but has a /tmp of its own.
 func (a *agent) shortenTempForRay(j *job, spec *shim.Spec) {
 	defaults := hostenv.In(spec.Env)
@@ -413,7 +413,7 @@ func (a *agent) removeTempDir(d tempdir.Dir, u *proc.User) {
 }
 
 // drainTempDirs lists the directories in a data directory, and returns a function that removes them
-// once their jobs have ended. There may be no agent again that would.
+// once their jobs have ended, because no agent may run again. Models stay for the next agent.
 func drainTempDirs(ctx context.Context, dataDir string, log *slog.Logger) (remove func()) {
 	var store tempdir.Store
 	_ = store.Load(filepath.Join(dataDir, tempRecordsDir)) // killJobs reports a directory that it cannot read

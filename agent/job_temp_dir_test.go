@@ -317,3 +317,15 @@ func TestRaysSocketsFitInALongTMPDIR(t *testing.T) {
 		t.Errorf("got %q, want the submitter's value", got)
 	}
 }
+
+func TestRayUsesTheOwnTmpOfAContainer(t *testing.T) {
+	for temp, want := range map[string]string{"/scratch/of/the/host/rc-0123456789ab/tmp": "/tmp", "/tmp/rc-0123456789ab/tmp": ""} {
+		spec := shim.Spec{}
+		spec.Env, spec.Image = map[string]string{}, "image"
+		setTempVariables(&spec, tempdir.Place{Temp: temp}, false)
+		new(agent).shortenTempForRay(&job{}, &spec)
+		if got := spec.Env[hostenv.RayTempEnv]; got != want || hostenv.In(spec.Env)[hostenv.RayTempEnv] != want {
+			t.Errorf("with %s, RAY_TMPDIR is %q, want the host default %q", temp, got, want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"rcd/agent/probe"
 	"rcd/agent/proc"
 	"rcd/internal/clock"
 	"rcd/internal/disk/room"
@@ -18,19 +19,20 @@ func (a *agent) watchKeptModels() {
 	for clock.Sleep(a.ctx, guardEvery) == nil {
 		// It does not delay the agent's stop if a file system hangs.
 		_ = proc.Respond("kept models", math.MaxInt64, a.ctx.Done(), func() error {
-			a.expireKeptModels(time.Now(), room.Stat, failed)
+			total, available := probe.HostMemory()
+			a.expireKeptModels(time.Now(), room.Stat, available < total/8, failed) // before jobs are killed for memory
 			return nil
 		})
 	}
 }
 
 // expireKeptModels makes one pass. A model may be the only copy, so it stays while evicting
-// replaceable files is enough. It goes as soon as the disk would pause users.
-func (a *agent) expireKeptModels(now time.Time, stat func(string) (room.Disk, error), failed map[string]time.Time) {
+// replaceable files frees enough space. On a tmpfs, it also goes when memory is low.
+func (a *agent) expireKeptModels(now time.Time, stat func(string) (room.Disk, error), lowMemory bool, failed map[string]time.Time) {
 	for _, k := range a.tempDirs.AllKept() {
 		disk, err := stat(filepath.Dir(k.Path))
 		isShort := err == nil && disk.IsLow() && !a.files.Copes(disk.Device)
-		isDue := isShort || now.Sub(k.Since) >= hostenv.KeepModels
+		isDue := isShort || (lowMemory && checkMemory(filepath.Dir(k.Path)) == nil) || now.Sub(k.Since) >= hostenv.KeepModels
 		if !isDue || now.Sub(failed[k.Path]) < removalRetry {
 			continue
 		}

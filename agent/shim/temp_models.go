@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -19,22 +18,17 @@ import (
 )
 
 // reportTempModels appends to the output of a finished job how to download the models in its TMPDIR,
-// which the agent keeps. A job inside another reports only those that it has written.
+// which the agent keeps. It delays the job's end by at most mountTimeout.
 func (s *supervisor) reportTempModels(writer *spool.Writer) {
-	spec, started := s.order.Spec, time.Unix(0, s.process.StartedAt)
-	temp := hostenv.In(spec.Env)["TMPDIR"]
-	isStep := spec.Hold != 0 && spec.RC != "" // the script of sbatch reports for its steps
-	if hostenv.LeaseDirOf(temp) == "" || len(spec.Devices) == 0 || isStep || spec.OwnProgram() {
+	spec, temp := s.order.Spec, hostenv.In(s.order.Spec.Env)["TMPDIR"]
+	if hostenv.LeaseDirOf(temp) == "" || len(spec.Devices) == 0 || spec.Hold != 0 { // TMPDIR outlives a job inside another
 		return
 	}
 	var models []string // read only if the call has returned
 	err := proc.Respond(temp, mountTimeout, nil, func() error {
 		return spec.User.Do(func() error {
 			found, err := checkpoint.Find(temp)
-			models = slices.DeleteFunc(found.Models, func(file string) bool {
-				info, err := os.Lstat(file)
-				return spec.Hold != 0 && (err != nil || info.ModTime().Before(started.Add(-startSlack)))
-			})
+			models = found.Models
 			return err
 		})
 	})
@@ -53,11 +47,8 @@ func (s *supervisor) reportTempModels(writer *spool.Writer) {
 	}
 	until := time.Now().Add(hostenv.KeepModels).UTC().Format("2006-01-02 15:04 MST")
 	// The device selects the account that owns the files.
-	note := fmt.Sprintf("%s is not a result, and stays on the host until %s unless disk space runs low; to download it: rc cp --no-clobber %s %s-models/",
+	note := fmt.Sprintf("%s is not a result, and stays on the host until %s unless space runs low; to download it: rc cp --no-clobber %s %s-models/",
 		subject, until, textfmt.ShellWord(spec.Devices[0]+":"+dir+"/"), model.JobID(spec.Job))
 	output := &earlyOutput{writer: writer, board: s.board, terminal: spec.Stdio == model.StdioTTY}
 	_, _ = io.WriteString(output, "rc: "+oneLine(note)+"\n") // never fails
 }
-
-// startSlack covers the time between the start of a program and the record of that.
-const startSlack = time.Second

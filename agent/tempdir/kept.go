@@ -1,6 +1,7 @@
 package tempdir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -39,22 +40,19 @@ func (s *Store) Clean(ctx context.Context, d Dir, u *proc.User) error {
 		}
 		return volumedir.RemoveTree(ctx, d.Path, d.UID, keep...)
 	})
-	if err != nil {
+	switch record := s.recordOf(d); {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case keep != nil: // even after an error, or the models would never expire
+		moved := cmp.Or(os.MkdirAll(s.kept().records, 0o700), unix.Lutimes(record, nil), os.Rename(record, s.kept().recordOf(d)))
+		return cmp.Or(err, ignoreMissing(moved))
+	case err != nil:
 		return err
 	}
-	if keep == nil {
-		return ignoreMissing(os.Remove(s.recordOf(d)))
-	}
-	if err := os.MkdirAll(s.kept().records, 0o700); err != nil {
-		return err
-	}
-	if err := unix.Lutimes(s.recordOf(d), nil); err != nil {
-		return ignoreMissing(err)
-	}
-	return ignoreMissing(os.Rename(s.recordOf(d), s.kept().recordOf(d)))
+	return ignoreMissing(os.Remove(s.recordOf(d)))
 }
 
-// ignoreMissing tolerates a record that a drain has already removed or moved.
+// ignoreMissing tolerates a record that a drain or an earlier try has already removed or moved.
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

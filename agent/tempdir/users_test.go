@@ -120,6 +120,23 @@ func TestRemovalDeletesOnlyWhatTheAccountCan(t *testing.T) {
 	}
 }
 
+func TestAModelExpiresBesideAFileThatTheAccountCannotDelete(t *testing.T) {
+	needRoot(t)
+	s := load(t, t.TempDir())
+	d, err := s.Create(first, bob, newParent(t), "")
+	model, foreign := d.Temp()+"/model.pt", d.Temp()+"/of-root/other.pt"
+	must(t, err, os.Mkdir(filepath.Dir(foreign), 0o700), os.WriteFile(foreign, nil, 0o600), os.WriteFile(model, nil, 0o600))
+	if err := s.Clean(t.Context(), d, bob); err == nil || !exists(model) {
+		t.Fatalf("error %v, the model exists: %v", err, exists(model))
+	}
+	for _, k := range s.AllKept() {
+		_ = s.RemoveKept(t.Context(), k) // it fails again
+	}
+	if exists(model) || !exists(foreign) {
+		t.Errorf("the model exists: %v, the other user's file: %v", exists(model), exists(foreign))
+	}
+}
+
 func TestRemovalAfterARestartHasTheGroupsOfTheAccount(t *testing.T) {
 	needRoot(t)
 	entry, err := user.Lookup("daemon")
