@@ -11,7 +11,7 @@ import (
 const (
 	// progressEvery is how often a build that prints only packageLines shows the latest one.
 	progressEvery = 3 * time.Second
-	// contextLines is how many omitted lines precede an error. pip names the failing package only there.
+	// contextLines is how many omitted lines precede an error, to show which package caused it.
 	contextLines = 8
 	// maxPartial limits the bytes of an unfinished line that are held back.
 	maxPartial = 4 << 10
@@ -28,8 +28,13 @@ var (
 			`  [-+] \S+ +\S+ +\S+ +\S+ +(?:Cached|[\d.]+ ?[kMG]?B)\s*$|(?:Linking|Unlinking) \S+-\S+-\S+\s*$|` + // mamba
 			`    \S+ *\| +\S+ +[\d.]+ [KMG]?B\b|  \S+ +\S+::\S+\s*$)`) // conda
 	})
-	// pinLine matches the lines of a list of pins, which mamba prints for each one. Conda's errors have
-	// the same items under another heading.
+	// sourceLine matches the download of a source archive. If its build fails, older versions of pip
+	// name the package nowhere else.
+	sourceLine = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^ +(?:Downloading|Using cached) \S+\.(?:tar\.\w+|zip)\s`)
+	})
+	// pinLine matches a line of mamba's list of pinned packages. It applies only under that heading,
+	// because conda's errors list packages in the same way.
 	pinLine   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(?:  - \S+)?\s*$`) })
 	errorLine = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^\W*(?:error|fatal|critical|traceback)\b`) })
 )
@@ -79,7 +84,7 @@ func (b *brief) Write(p []byte) (int, error) {
 			b.partial = line
 		case string(line) == "Pinned packages:\n", b.inPins && pinLine().Match(line):
 			b.inPins = true
-		case isWhole && packageLine().Match(line):
+		case isWhole && packageLine().Match(line) && !sourceLine().Match(line):
 			b.omitted = append(b.omitted[max(len(b.omitted)+1-contextLines, 0):], line)
 		case errorLine().Match(line):
 			b.pass(bytes.Join(append(b.omitted, line), nil))

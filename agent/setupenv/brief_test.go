@@ -29,6 +29,7 @@ Linking keyutils-1.6.3-h7cc23a3_1
   jq                 conda-forge/linux-64::jq-1.8.2-h280c20c_1 
 `
 	const kept = "Installed 2 packages in 5ms\nSuccessfully installed six-1.17.0\n  - numpy=9\nsix==1.17.0\n+ make\n" +
+		"  Downloading bar-1.0.tar.gz (1 kB)\n  Installing build dependencies: started\n  error: subprocess-exited-with-error\n" +
 		"Downloading the model from the hub\n 10%\r 20%\nCollecting foo\n  error: subprocess-exited-with-error\nno newline"
 	var log strings.Builder
 	b := newBrief(&log)
