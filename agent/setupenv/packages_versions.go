@@ -14,8 +14,8 @@ import (
 // One rule applies to every installer: a package that both the submitter and the job have is at the
 // submitter's version, or the build fails. This file checks that, and explains the failures.
 
-// checkVersions returns a failure if the job would have other versions than the submitter. It adds a
-// notice to the build's record for those that the setup has asked for.
+// checkVersions returns a failure if the job's versions differ from the submitter's. Differences that
+// the setup has asked for become a notice in the build's record instead.
 func (w *builder) checkVersions(env string, installed map[string]distribution) error {
 	python, accepted := w.otherPython(env), packagelist.AcceptedVersions(w.Text)
 	own := w.local.withRole(packagelist.Own)
@@ -90,7 +90,7 @@ func acceptLine(words []string) string {
 func (w *builder) keepStep(bypassed packagelist.List) string {
 	switch {
 	case bypassed == nil:
-		return "To have the same versions on both sides, put yours in the lock file or requirements, or install theirs locally."
+		return "To have the same versions on both sides, put yours in the lock file or requirements, or install the job's locally."
 	case w.replacesEnvironment(): // locally, pip has replaced conda's packages
 		return "To get yours, add this line at the end of setup: pip install " + strings.Join(pins(bypassed), " ")
 	}

@@ -30,7 +30,7 @@ const (
 	// Kept versions are constraints for the setup, unless the host has already installed them.
 	// The host also checks them afterward.
 	Kept Role = "keep"
-	// Checked versions are no constraints, but the build fails if it ends with another version.
+	// Checked versions do not constrain the setup, but the build fails if it ends with another version.
 	Checked Role = "check"
 	// Runtime is the submitter's Python. Its version is a minor one, such as 3.12.
 	Runtime Role = "runtime"
@@ -73,7 +73,7 @@ type Package struct {
 	Always bool
 	// MinPython is the oldest minor version of Python 3 that a Kept version supports, or 0.
 	MinPython int
-	// Exempt allows another version than a Checked one, unless another Python may be the cause.
+	// Exempt lets the version of a Checked package differ, unless another Python may be the cause.
 	Exempt bool
 	// Fixed means that the setup gives a Checked package the same version with every Python.
 	Fixed bool

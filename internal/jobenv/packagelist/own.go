@@ -22,7 +22,8 @@ const NotEdited = "setup does not make your edit in "
 // NotLocalVersion is like NotOwnCopy, for the local versions that a build could not have.
 const NotLocalVersion = "the job cannot have your local "
 
-// LacksPython is like NotOwnCopy, for the version of a Python that would have prevented the failure.
+// LacksPython precedes the submitter's Python version in a failed build's message. rc looks for it in
+// the log, to suggest a host that has that version.
 const LacksPython = "this host lacks Python "
 
 // AcceptVersionPrefix begins the line of a setup that accepts other versions than the submitter's.

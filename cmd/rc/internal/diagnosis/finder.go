@@ -195,10 +195,7 @@ func (c Finder) planPackages(j *wire.Job, tree *worktree.Tree) python.PackagePla
 	if tree == nil {
 		return python.PackagePlan{}
 	}
-	var o client.SubmitOptions
-	o.Setup, o.Image, o.Cwd, o.Env, o.Secrets = j.Setup, j.Image, j.Cwd, j.Env, j.Secrets
-	o.Command = j.Command
-	_, plan, _ := job.ListWithPackages(tree.Dir, o, false, func() (*worktree.Tree, error) { return tree, nil }) // only the listing can fail
+	_, plan, _ := job.ListWithPackages(tree.Dir, j, false, func() (*worktree.Tree, error) { return tree, nil }) // only the listing can fail
 	return plan
 }
 

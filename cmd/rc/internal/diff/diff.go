@@ -217,12 +217,11 @@ func (c *comparison) local(ctx context.Context) (*subject, error) {
 		return &subject{Side: Side{Directory: dir}}, nil
 	}
 	old := c.old.job
-	submitted := client.SubmitOptions{Setup: old.Setup, Image: old.Image, Cwd: old.Cwd, Env: old.Env, Secrets: old.Secrets, Command: old.Command}
 	localPackages := c.cluster.UsedLocalPackages(ctx, old)
 	options := pack.Options{
 		IndexDir: pack.UserIndexDir(),
 		List: func(ctx context.Context, dir string) (*worktree.Tree, error) {
-			tree, _, err := job.ListWithPackages(dir, submitted, localPackages, func() (*worktree.Tree, error) {
+			tree, _, err := job.ListWithPackages(dir, old, localPackages, func() (*worktree.Tree, error) {
 				return worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(old.Volumes))
 			})
 			return tree, err

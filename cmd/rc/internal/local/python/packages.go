@@ -35,6 +35,7 @@ type Submission struct {
 	Env      map[string]string // the job's variables; a secret has any non-empty value
 	Command  []string
 	Enabled  bool // the local-packages key is on
+	Declined bool // the user has turned that key off, as opposed to omitting it
 }
 
 // PackagePlan says what a job gets from the local environment. Without one, it is the zero value.
@@ -104,7 +105,7 @@ func PlanPackages(s Submission) PackagePlan {
 	switch {
 	case dir == "":
 		return PackagePlan{}
-	case rival != nil && !s.Enabled: // the job gets no versions from either
+	case rival != nil && !s.Enabled: // rc installs nothing from either
 		return s.planFrom(rival.Dir)
 	}
 	plan := s.planFrom(dir)
@@ -177,7 +178,9 @@ func (s Submission) planFrom(dir string) PackagePlan {
 // addRequirements adds to a plan what the host requires of the setup's result.
 func (g *packageGraph) addRequirements(plan *PackagePlan) {
 	own, warnings := g.ownCopies(plan.List, plan.OtherIndex)
-	if g.Enabled && g.Image == "" {
+	// The key decides what rc installs. With a lock file, that is nothing, so the check does not need it.
+	checksLock := g.setup.lockFiles != nil && !g.Declined
+	if (g.Enabled || checksLock) && g.Image == "" {
 		if g.setup.manager == "" && !bringsPython(g.Setup) {
 			plan.List = append(plan.List, g.keptVersions()...)
 		}

@@ -54,8 +54,8 @@ func (g *packageGraph) checkedVersions(list packagelist.List) (lines packagelist
 }
 
 // chosenBySetup returns the packages that the setup itself pins to another version, or upgrades. fixed
-// has those whose local version it excludes with every Python. A lock file is no such pin, and neither
-// are the requirements that it was made from: uv add writes a minimum version for each package.
+// contains those whose pin applies to every Python. A lock file does not count as a pin. Neither do the
+// requirements that it was made from, because uv add writes a minimum version for each package.
 func (g *packageGraph) chosenBySetup() (chosen []venv.Requirement, fixed map[string]bool) {
 	usesLock := g.setup.lockFiles != nil || slices.ContainsFunc(g.setup.pins, func(pin setupPin) bool { return pin.inLock })
 	chosen, fixed = g.replacedByConda(), map[string]bool{}

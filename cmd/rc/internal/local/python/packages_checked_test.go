@@ -35,6 +35,7 @@ func TestEveryInstallerIsCheckedAgainstTheLocalVersions(t *testing.T) {
 		{setup: "uv sync; uv pip install pandas==3", want: "check numpy==2 exempt; check pandas==1 exempt fixed; check six==1"},
 		{setup: `uv sync; uv pip install 'six==2; python_version < "3.12"'`, want: all + " exempt"},
 		{setup: "uv sync -P six", want: all + " exempt"},
+		{setup: "uv sync; uv pip install -r tools.lock -U", want: all},
 		{setup: "uv sync --upgrade", want: "check numpy==2 exempt; check pandas==1 exempt; check six==1 exempt"},
 	} {
 		l := newLaptop(t)
@@ -49,6 +50,25 @@ func TestEveryInstallerIsCheckedAgainstTheLocalVersions(t *testing.T) {
 		l.Uploaded = func(name string) bool { return name != c.ignored }
 		if got := linesOf(PlanPackages(l.Submission), packagelist.Checked, packagelist.Runtime); got != c.want+"; runtime python==3.11" {
 			t.Errorf("%+v:\ngot %s", c, got)
+		}
+	}
+}
+
+func TestALockFileIsCheckedUnlessTheKeyIsTurnedOff(t *testing.T) {
+	for _, c := range []struct {
+		setup, want string
+		declined    bool
+	}{
+		{setup: "uv sync", want: "check six==1"},
+		{setup: "uvx poetry install", want: "check six==1"},
+		{setup: "uv sync", declined: true},
+		{setup: installRequirements},
+	} {
+		l := newLaptop(t)
+		l.install("six 1")
+		l.Setup, l.Enabled, l.Declined = c.setup, false, c.declined
+		if got := linesOf(PlanPackages(l.Submission), packagelist.Checked, packagelist.Kept); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }
@@ -73,13 +93,14 @@ func (l *laptop) installFiles(release string, files ...string) time.Time {
 func TestAnEditedModuleIsListed(t *testing.T) {
 	edited := fmt.Sprintf(`edited six %x "six/a.py"`, sha256.Sum256([]byte("new")))
 	for name, c := range map[string]struct {
-		text, setup, other, conda, want string
-		age                             time.Duration
+		text, setup, other, otherDir, conda, want string
+		age                                       time.Duration
 	}{
 		"edit":              {text: "new", want: edited},
 		"touched":           {text: "old"},
 		"older than RECORD": {text: "new", age: time.Hour},
 		"another package's": {text: "new", other: "new"},
+		"a vendored copy":   {text: "new", other: "new", otherDir: "vendor/", want: edited},
 		"neither package's": {text: "new", other: "third", want: strings.Replace(edited, "six", "other", 1) + "; " + edited},
 		"conda's patch":     {text: "new", conda: "new"},
 		"edit in conda":     {text: "new", conda: "old", want: edited},
@@ -89,7 +110,7 @@ func TestAnEditedModuleIsListed(t *testing.T) {
 			l := newLaptop(t)
 			l.Setup, l.Enabled = l.Setup+c.setup, false
 			if c.other != "" {
-				l.installFiles("other 1", "six/a.py", c.other)
+				l.installFiles("other 1", c.otherDir+"six/a.py", c.other)
 			}
 			at := l.installFiles("six 1", "six/a.py", "old").Add(time.Minute - c.age)
 			if c.conda != "" {

@@ -61,8 +61,8 @@ type setupContents struct {
 	manager     string                 // a tool that controls the whole environment, such as "uv sync"
 	source      string                 // the first setting that selects an index, for PackagePlan.CompareOnly
 	lastDir     string                 // where a line at the end of the setup would run
-	lockFiles   []string               // those of the manager, which may not exist
-	locked      map[string]int         // how many versions of a package they have
+	lockFiles   []string               // the files that the manager reads, even if they do not exist
+	locked      map[string]int         // by package, the number of versions in lockFiles
 	upgradesAll bool                   // uv upgrades its lock file
 
 	project   string
@@ -242,7 +242,7 @@ func (c *setupContents) readCommand(words []string, dir, where string) {
 // readUVUpgrades reads the options with which a uv command upgrades packages that it does not request.
 func (c *setupContents) readUVUpgrades(words []string, where string) {
 	line := strings.Join(words, " ")
-	c.upgradesAll = c.upgradesAll || regexp.MustCompile(`\b(sync|lock)\b.* (-U|--upgrade)( |$)`).MatchString(line)
+	c.upgradesAll = c.upgradesAll || regexp.MustCompile(` (sync|lock)( .*)? (-U|--upgrade)( |$)`).MatchString(line)
 	for _, m := range regexp.MustCompile(` (?:-P|--upgrade-package)[ =](\S+)`).FindAllStringSubmatch(line, -1) {
 		if r, ok := venv.ParseRequirement(m[1]); ok {
 			c.pins = append(c.pins, setupPin{Requirement: r, where: where, reinstall: true})

@@ -23,7 +23,7 @@ type Edit struct {
 	Path string // with slashes, and relative to site-packages
 	Sum  string // of the current contents: SHA-256 in hexadecimal
 
-	entry string // how a RECORD would begin the line for the current contents
+	entry string // the path and hash that a RECORD would list for the current contents
 }
 
 // Edits returns the edited files by package name. It reads only files that are newer than their
@@ -42,14 +42,14 @@ func (env Environment) Edits() map[string][]Edit {
 	workers.Wait()
 	records := sync.OnceValue(func() (all []string) {
 		for _, p := range env.Packages {
-			all = append(all, p.readRecord())
+			all = append(all, "\n"+p.readRecord())
 		}
 		return all
 	})
 	edits := map[string][]Edit{}
 	for i, p := range env.Packages {
 		for _, edit := range changed[i] {
-			if !slices.ContainsFunc(records(), func(record string) bool { return strings.Contains(record, edit.entry) }) {
+			if !slices.ContainsFunc(records(), func(record string) bool { return strings.Contains(record, "\n"+edit.entry) }) {
 				edits[p.Name] = append(edits[p.Name], edit)
 			}
 		}
