@@ -146,7 +146,7 @@ func TestAContinuedJobIsNeverAdvised(t *testing.T) {
 func TestAQuickTestDoesNotSupersedeALongTraining(t *testing.T) {
 	t.Parallel()
 	u := Start(t, bin, Options{Controllers: 1, Devices: 2}).inProject("ann")
-	hold := u.must(writeTrainer + "; rc hold --detach -d box:gpu0 --ttl 1h --reason test")
+	hold := u.must(writeTrainer + "; rc hold --detach box:gpu0 --ttl 1h --reason test")
 	id := u.must("rc run --detach -d box:gpu0 sh train.sh out real")
 	u.must("rc run -d box:gpu1 sh train.sh out toy; rc release " + hold + "; rc wait " + id)
 	u.wants(u.says(2, "rc run cat out/model.pt", fetchStep)+"; rc run cat out/model.pt; cat .rc/displaced/*/out/model.pt", "real\ntoy")

@@ -34,6 +34,7 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.wants("sh show", "good\ngood")
 	// The first choice restores the host's version, and the second backs it up.
 	u.wants(u.says(2, restore+"rc run true", `which you replaced\s+[^:]*: (.*)`)+"; rc run sh show; sh show; head -qn1 .rc/displaced/*/out/final/[cm]*", "worse\nworse\nworse\nworse\ngood\ngood")
+	u.must(u.says(2, "cp -a out/final ../copy; rm -r out/final; mv ../copy out/final; rc run true", `which you replaced\s+[^:]*: (.*)`) + "; rc run true")
 	u.must(u.says(2, restore+"rc run true", `Back up the version[^:]*: (.*)`) + " --yes")
 	u.wants("head -qn1 .rc/saved/*/out/final/[cm]*", "worse\nworse")
 	u.wants("rc run sh -c 'sh show; ls out/final'", "good\ngood\nconfig.json\nmodel.pt")

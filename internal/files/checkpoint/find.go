@@ -43,7 +43,8 @@ func Find(root string) (found Found, _ error) {
 }
 
 func isModel(name string, e fs.DirEntry) bool {
-	return HasModelExtension(name) || ShardSet(name) != "" || (hasWord(strings.ToLower(name), weightsWords) && !isSmall(e))
+	// The first test saves a system call for most files.
+	return IsModel(name, SmallFile+1) && (IsModel(name, 0) || !isSmall(e))
 }
 
 // isCompanion reports whether a model in the same directory may need a file. Every program writes to

@@ -184,6 +184,11 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 			t.input.Sent[name] = t.wasSent(name, entry.Contents)
 		}
 	}
+	// A restored backup may be the last good model, so it must not expire in the trash.
+	if t.fromVolume && t.Force && entry.Kind == fetchplan.File && t.ledger.WasRestored(t.to.Absolute(name)) {
+		delete(t.input.Fetched, name)
+		t.input.Sent[name] = false
+	}
 	t.input.Local[name] = entry
 	return entry
 }

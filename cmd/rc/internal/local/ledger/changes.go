@@ -163,6 +163,9 @@ func (r Record) wasRestored(changed int64) bool {
 	return transferred != 0 && transferred != changed
 }
 
+// WasRestored reports whether the user has put the file at an absolute path back since its last transfer.
+func (l *Ledger) WasRestored(local string) bool { return l.Get(local).wasRestored(ChangeTime(local)) }
+
 // ChangeTime returns the ctime of the file at an absolute path, for wasRestored. It returns 0 for
 // logs, plots and metrics, and after an error.
 func ChangeTime(local string) int64 {
