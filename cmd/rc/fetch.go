@@ -26,7 +26,7 @@ import (
 
 type fetchCmd struct {
 	Job   string   `arg:"" optional:"" default:"last" help:"Your job, array or service. The default, 'last', is your most recent job or array."`
-	Paths []string `arg:"" optional:"" name:"path" help:"Download only these files and directories."`
+	Paths []string `arg:"" optional:"" name:"path" help:"Download only these files and directories. If all arguments are IDs, download each job or array."`
 	Watch bool     `short:"w" help:"Keep downloading changes until the job finishes."`
 	Saved bool     `help:"Download the files stored by the job's last rc save."`
 	Force bool     `help:"Move conflicting files to .rc/displaced, for a --mirror job or an output volume."`
@@ -37,6 +37,8 @@ type fetchCmd struct {
 
 	As string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
+
+	hasLeftovers bool // see fetchLeftovers
 }
 
 // The pause between --watch rounds grows from the minimum to the maximum, because each round adds a
@@ -47,30 +49,55 @@ const (
 )
 
 func (v *fetchCmd) Run(a *app) error {
+	var ids []string
 	if id, path, ok := strings.Cut(v.Job, ":"); ok { // as for rc cp
 		v.Job, v.Paths = id, append(v.Paths, path)
+	} else {
+		ids = v.ids()
 	}
-	takesAll := len(v.Paths) == 0 && !v.Watch && !v.Saved && !v.Force && !v.Backup
-	if v.Unfetched && !takesAll {
+	if ids != nil {
+		v.Paths = nil
+	}
+	if v.Unfetched && !v.takesAll() {
 		return &failure.Usage{Text: "--unfetched downloads whole directories, so it cannot be combined with a path, --watch, --saved, --force or --backup"}
 	}
 	show := newMeter(a, a.outcome != nil) // before the client, which prints its notices through it
 	defer show.close()
-	c, err := a.client()
+	c, err := a.clientAs(cmp.Or(v.As, a.conf.Submitter))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if v.Unfetched {
-		return v.fetchUnfetched(a, show, nil)
+	if len(ids) > 1 {
+		return v.fetchSeveral(a, c, show, ids)
 	}
-	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Force: v.Force, Backup: v.Backup, Submitter: v.As, Repeats: v.Watch}))
-	if err != nil && failure.CodeOf(err) == failure.ExitNotFound && !describe.JobID.MatchString(v.Job) && !describe.IsArrayID(v.Job) {
+	return v.fetchOne(a, c, show)
+}
+
+// takesAll reports whether the fetch covers all final results, without special treatment of local files.
+func (v *fetchCmd) takesAll() bool {
+	return len(v.Paths) == 0 && !v.Watch && !v.Saved && !v.Force && !v.Backup
+}
+
+func (v *fetchCmd) fetchOne(a *app, c *client.Client, show *meter) error {
+	if v.Unfetched {
+		return v.fetchUnfetched(a, c, show, nil)
+	}
+	o := fetch.Options{Paths: v.Paths, Saved: v.Saved, Force: v.Force, Backup: v.Backup, Submitter: v.As, Repeats: v.Watch, SeeksLeftovers: v.takesAll()}
+	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, o))
+	isUnknown := err != nil && failure.CodeOf(err) == failure.ExitNotFound
+	switch {
+	case isUnknown && !isCompleteID(v.Job):
 		return failure.NotFound(fmt.Sprintf("no such job %.100q", v.Job),
 			suggest.RC("For a path, name the job first", "fetch", lastWord, v.Job), steps.ListJobs)
-	} else if failure.HasCode(err, wire.CodeNotFound) && describe.JobID.MatchString(v.Job) && takesAll {
-		return v.fetchUnfetched(a, show, err)
-	} else if err != nil {
+	case failure.HasCode(err, wire.CodeNotFound) && describe.JobID.MatchString(v.Job) && v.takesAll():
+		return v.fetchUnfetched(a, c, show, err)
+	case isUnknown && describe.IsArrayID(v.Job) && v.takesAll():
+		if found, failed := v.fetchLeftovers(a, c, show, v.Job); found {
+			return v.failed(a, v.Job, failed)
+		}
+		return err
+	case err != nil:
 		return err
 	}
 	defer f.Close()
@@ -78,29 +105,29 @@ func (v *fetchCmd) Run(a *app) error {
 		return v.failed(a, f.ID(), v.watch(a, c, f, show))
 	}
 	report, err := f.Run(a.ctx)
-	a.reportFetch(report)
-	if report != nil && (err == nil || len(report.Written) > 0) {
-		a.logf("%s", report.Summary())
+	a.reportAndSummarize(report, err)
+	mayHaveMore := v.hasLeftovers || (report != nil && report.MayHaveLeftovers)
+	if mayHaveMore && v.takesAll() && !a.interrupted() {
+		_, failed := v.fetchLeftovers(a, c, show, f.ID())
+		err = cmp.Or(err, failed)
 	}
 	return v.failed(a, f.ID(), err)
 }
 
-// fetchUnfetched downloads the job's unfetched directories from the hosts. It returns unknown, if
-// that is not nil, unless a host has such a directory.
-func (v *fetchCmd) fetchUnfetched(a *app, show *meter, unknown error) error {
-	c, err := a.clientAs(cmp.Or(v.As, a.conf.Submitter))
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	dirs, err := a.cluster(c).UnfetchedDirectories(a.ctx, v.Job, unknown)
-	if err != nil {
-		return v.failed(a, v.Job, err)
-	}
-	report, err := fetch.Directories(a.ctx, c, dirs, a.fetchOptions(show, fetch.Options{}))
+// reportAndSummarize prints the report of a fetch that ended with err. report may be nil.
+func (a *app) reportAndSummarize(report *fetch.Report, err error) {
 	a.reportFetch(report)
 	if report != nil && (err == nil || len(report.Written) > 0) {
 		a.logf("%s", report.Summary())
+	}
+}
+
+// fetchUnfetched downloads the job's unfetched directories from the hosts. It returns unknown, if
+// that is not nil, unless a host has such a directory.
+func (v *fetchCmd) fetchUnfetched(a *app, c *client.Client, show *meter, unknown error) error {
+	dirs, err := a.cluster(c).UnfetchedDirectories(a.ctx, v.Job, unknown)
+	if err == nil {
+		err = v.fetchDirectories(a, c, show, dirs, "")
 	}
 	return v.failed(a, v.Job, err)
 }

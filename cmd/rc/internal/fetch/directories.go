@@ -8,12 +8,14 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/localpath"
+	"rcd/cmd/rc/internal/local/staging"
 	"rcd/filecopy"
 	"rcd/internal/disk/durable"
 	"rcd/internal/files/bundle"
@@ -24,7 +26,7 @@ import (
 
 // Directories downloads all results in a job's unfetched directories straight from their hosts, so
 // it needs no record of the job. Each directory gets a local one in o.Here, in which no file is
-// replaced. Of the other options, only Progress and Note apply. dirs must not be empty.
+// replaced. Of the other options, only Array, Progress and Note apply. dirs must not be empty.
 func Directories(ctx context.Context, owner *client.Client, dirs []wire.UnfetchedResults, o Options) (*Report, error) {
 	here, err := filepath.Abs(o.Here)
 	if err != nil {
@@ -41,7 +43,7 @@ func Directories(ctx context.Context, owner *client.Client, dirs []wire.Unfetche
 		if len(dirs) > 1 || dir.Kind == wire.UnfetchedEarlierAttempt {
 			name = fmt.Sprintf("%s.%s.%s", id, dir.Host, dir.LeaseID)
 		}
-		if err := pullDirectory(ctx, owner, dir, name, o, report); err != nil {
+		if err := pullDirectory(ctx, owner, dir, path.Join(o.Array, name), o, report); err != nil {
 			return report, fmt.Errorf("download the results of job %s from host %s: %w", id, dir.Host, err)
 		}
 	}
@@ -61,7 +63,11 @@ func pullDirectory(ctx context.Context, owner *client.Client, dir wire.Unfetched
 		return err
 	}
 	defer func() { _ = here.Close() }()
-	if err := makeMarked(here, name); err != nil {
+	top, _, _ := strings.Cut(name, "/")
+	if err := makeMarked(here, top); err != nil {
+		return err
+	}
+	if err := staging.MakeRealDirectory(here, name, 0o777); err != nil {
 		return err
 	}
 	var missing, all []string

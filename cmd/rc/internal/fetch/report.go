@@ -30,6 +30,9 @@ type Report struct {
 	failure.Fetched
 	ID       string
 	Warnings []suggest.Message // from listing and downloading
+	// MayHaveLeftovers is set if hosts may have further results: those of earlier attempts, or of members
+	// that have left the history.
+	MayHaveLeftovers bool
 
 	none      string             // the summary to show if there are no results
 	ended     bool               // the job or array has finished

@@ -152,7 +152,9 @@ type Query struct {
 	Fetched map[string]bool
 	// AwaitsQueued suppresses the warning about unstarted members until the array has finished.
 	AwaitsQueued bool
-	Deleted      bool // fill List.Deleted, even if that requires contacting the hosts
+	// IgnoresExpired suppresses the warning about members that have left the history.
+	IgnoresExpired bool
+	Deleted        bool // fill List.Deleted, even if that requires contacting the hosts
 	// LocateVolume is required if Path can be in a volume. The function Of sets it automatically.
 	LocateVolume stored.VolumeLocator
 	// Transfers, if not nil, keeps the hosts' transfer jobs open for Pull. The caller must close it.
@@ -353,6 +355,9 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (_ *List
 	}
 	l := &List{ID: id, path: q.Path}
 	left := array.Array.Size - len(members)
+	if q.IgnoresExpired {
+		left = len(array.Members) - len(members)
+	}
 	if q.AwaitsQueued && !array.Array.Ended() {
 		left = 0
 	}

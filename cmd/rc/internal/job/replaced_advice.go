@@ -98,14 +98,12 @@ func (r *Tracker) choicesFor(o client.SubmitOptions, u *upload, found []*replace
 		ids = append(ids, f.ID)
 	}
 	ids = append(ids, r.heirsOf(u, ids)...)
-	for _, id := range ids {
-		fetches = append(fetches, []string{"rc", "fetch", id, "--backup"})
-	}
-	jobs := strings.Join(ids, ", ")
+	fetches = append(fetches, slices.Concat([]string{"rc", "fetch"}, ids, []string{"--backup"}))
+	when := ""
 	if slices.ContainsFunc(found, func(f *replacement) bool { return f.unlisted != nil }) {
-		jobs += " once the host responds"
+		when = " once the host responds"
 	}
-	fetch := suggest.Sequence("Fetch "+jobs+", and keep what that replaces in .rc/displaced", fetches...)
+	fetch := suggest.Sequence("Fetch the results"+when+", and keep what that replaces in .rc/displaced", fetches...)
 	switch from := r.inheritStep(o, u, found); {
 	case u.tree == nil: // a fetch would not change the rerun's files
 		return append(from, fetch.And(suggest.RC("", "again", r.again.ID, "--mirror")))
