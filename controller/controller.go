@@ -464,6 +464,9 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 			if e.Host != "" {
 				c.hub.Nudge(e.Host)
 			}
+			if e.Host != "" && (e.Kind == command.EventJobEnded || e.Kind == command.EventJobRequeued) {
+				c.nudgeWaiting(view, e.Job)
+			}
 		case command.EventJobStarted:
 			c.nudgeWaiting(view, e.Job)
 		case command.EventDeviceState:
@@ -489,7 +492,7 @@ func (c *Controller) applied(_, _ uint64, events []command.Event) {
 	}
 }
 
-// nudgeWaiting makes the hosts start the jobs that may have waited for the start of this one: the
+// nudgeWaiting makes the hosts start the jobs that may have waited for this one to start or fail: the
 // other ranks of its job, or the members of its array that need the digest of its image.
 func (c *Controller) nudgeWaiting(view *fsm.View, number uint64) {
 	first := view.Job(number)

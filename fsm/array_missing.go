@@ -12,15 +12,15 @@ import (
 
 // A host that lacks an array's program or working directory fails each member immediately. That
 // host is therefore always free, and would fail nearly the whole array. The array row counts these
-// failures per host so that the scheduler can avoid the host. A missing Unix account also counts,
-// because no model.Ability reports it and the host would refuse each member in turn.
+// failures per host so that the scheduler can avoid the host. A missing Unix account or image also
+// counts, because no model.Ability reports it and the host would refuse each member in turn.
 
 // noteResult updates an array's per-host failure counts from a member's exit report. j is the
 // member's row after the report was applied.
 func (t *txn) noteResult(j *model.Job, b *command.JobFinish) {
 	switch {
 	case !j.InArray() || j.Hold != 0 || t.meta.Feature < levelRefusals:
-	case b.ProgramMissing || b.CwdMissing || b.Refusal == model.RefusalAccount:
+	case b.ProgramMissing || b.CwdMissing || b.Refusal == model.RefusalAccount || b.Refusal == model.RefusalImage:
 		t.countMissing(j)
 	case hasStarted(j):
 		t.noteStart(j)
@@ -46,7 +46,7 @@ func hasStarted(j *model.Job) bool {
 	return j.StartUptimeMS != 0 || exited
 }
 
-// countMissing records that a member's program, directory or account was missing on its host.
+// countMissing records that a member's program, directory, image or account was missing on its host.
 func (t *txn) countMissing(j *model.Job) {
 	array := t.Array(j.Array)
 	m := missingOn(&array.Array, j.Host)
@@ -146,7 +146,7 @@ func (v *View) shun(s *survey) {
 		return
 	}
 	for _, host := range array.AvoidedHosts() {
-		cause := fmt.Sprintf("%d jobs have not found their program, directory or account there", model.MaxMissing)
+		cause := fmt.Sprintf("%d jobs have not found their program, directory, image or account there", model.MaxMissing)
 		s.barred.shunned = append(s.barred.shunned, hostCause{host, cause})
 	}
 	s.free, s.busy, s.out = slices.DeleteFunc(s.free, avoided), slices.DeleteFunc(s.busy, avoided), slices.DeleteFunc(s.out, avoided)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"testing"
 
 	"rcd/model"
@@ -47,6 +48,32 @@ func TestTheMembersOfAnArrayRunTheImageOfTheFirstThatStarts(t *testing.T) {
 	l.wantImage(4, firstDigest, false)
 	if same, other := l.startIn(3, firstDigest), l.startIn(4, otherDigest); same.KillRequested || !other.KillRequested {
 		t.Errorf("killed in the same image: %t, and in another: %t", same.KillRequested, other.KillRequested)
+	}
+}
+
+func TestMembersFindTheOnlyHostThatHasTheirImage(t *testing.T) {
+	const hosts = model.MaxRefusals + 3
+	for size, want := range map[int]int{2: hosts - 1, 3 * hosts: (hosts - 1) * model.MaxMissing} {
+		l := began(t)
+		for i := range hosts {
+			l.bundleHost(fmt.Sprint("h", i), model.ProtocolRequeue)
+		}
+		array := seeds(size)
+		array.Jobs[0].Image, array.Jobs[0].Selector = "lab/app", anyGPU
+		l.ok(array)
+		first, refusals := l.startIn(1, firstDigest), 0
+		for v := l.m.View; len(v().AssignedMembers(1)) > 0; refusals++ {
+			l.ok(notStarted(v().AssignedMembers(1)[0], model.Outcome{Origin: model.OriginHost, Refusal: model.RefusalImage}))
+		}
+		// Members that were placed before a host was avoided are refused too.
+		if refusals < hosts-1 || refusals > want+hosts {
+			t.Errorf("%d members: %d refusals, want about %d", size, refusals, want)
+		}
+		for number := range uint64(size - 1) {
+			l.wantJob(number+2, model.JobQueued)
+		}
+		l.ok(endedAs(first, model.EndKilled))
+		l.wantHost(l.job(2), first.Host)
 	}
 }
 

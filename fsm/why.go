@@ -66,7 +66,7 @@ const (
 	WaitHostUnable WaitCode = "host_unable"
 	// WaitUserPaused: the submitter's unfetched results fill the disks of matching hosts.
 	WaitUserPaused WaitCode = "user_paused"
-	// WaitHostAvoided: members of the job's array have not found their program, directory or account on some hosts.
+	// WaitHostAvoided: members of the job's array have not found their program, directory, image or account on some hosts.
 	WaitHostAvoided WaitCode = "host_avoided"
 	// WaitClaimed: matching devices are kept for other jobs.
 	WaitClaimed WaitCode = "claimed"

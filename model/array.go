@@ -29,7 +29,7 @@ type Array struct {
 	// Announced is set once a member that requests notifications (JobSpec.Notify) has started, so
 	// that later members do not send further notifications that the array has started.
 	Announced bool `cbor:"9,keyasint,omitempty"`
-	// Missing lists the hosts on which members failed because their program, directory or account
+	// Missing lists the hosts on which members failed because their program, directory, image or account
 	// did not exist there. It is nil if there are none.
 	Missing *Missing `cbor:"245,keyasint,omitempty"`
 	// AtOnceChanged is set if AtOnce was changed after submission. In that case, more members may

@@ -3,7 +3,7 @@ package wire
 // Refusal describes a local problem, such as a full disk, that kept a host from starting a job.
 type Refusal struct {
 	Host    string `json:"host"`
-	Cause   string `json:"cause"` // no_room, no_account, engine, no_directory, no_response, unfetched_results or other
+	Cause   string `json:"cause"` // no_room, no_account, engine, no_directory, no_response, unfetched_results, no_image or other
 	Message string `json:"message"`
 }
 
@@ -50,6 +50,6 @@ const (
 const (
 	WaitRefused     = "refused"      // a local problem kept the host from starting the job
 	WaitHostUnable  = "host_unable"  // the host lacks disk space or a working container engine
-	WaitHostAvoided = "host_avoided" // other jobs of the array lacked their program, directory or account there
+	WaitHostAvoided = "host_avoided" // other jobs of the array lacked their program, directory, image or account there
 	WaitUserPaused  = "user_paused"  // the submitter's unfetched results fill the host's disk
 )

@@ -66,11 +66,18 @@ func (c Container) Obtain(ctx context.Context, name string, policy model.Pull, p
 	if err != nil {
 		return Image{}, marked{err, ErrHost}
 	}
+	if image.mayBePushedAgain(name) {
+		c.Checks.note(image.pinned(name))
+	}
 	return image, nil
 }
 
-// ObtainDigest is Obtain for the version of an image that has an Image.Digest, wherever its tag points
-// by now. That version cannot change, so it is downloaded only if the host lacks it.
+// ErrNoDigest means that the host lacks a required version of an image, and cannot download it.
+var ErrNoDigest = errors.New("this host lacks the version of the image in which the job or its array first started")
+
+// ObtainDigest is Obtain for the version of an image whose Image.Digest is digest, wherever its tag
+// points by now. That version cannot change, so it is downloaded only if the host lacks it. The error
+// wraps ErrNoDigest.
 func (c Container) ObtainDigest(ctx context.Context, name, digest string, policy model.Pull, progress io.Writer) (Image, error) {
 	if policy != model.PullNever {
 		policy = model.PullMissing
@@ -81,8 +88,7 @@ func (c Container) ObtainDigest(ctx context.Context, name, digest string, policy
 		image, err = c.Obtain(ctx, repositoryOf(tagged)+"@"+digest, policy, progress)
 	}
 	if err != nil {
-		return Image{}, fmt.Errorf("this job or its array has already started in one version of image %s, which this host lacks: %w; "+
-			"if the image was built on the hosts, push it to a registry, or copy it with %s save and load", name, err, c.Engine.Name())
+		return Image{}, fmt.Errorf("%w; if it was built on a host, push it to a registry, or copy it with %s save and load (%w)", ErrNoDigest, c.Engine.Name(), err)
 	}
 	image.Digest = digest
 	return image, nil

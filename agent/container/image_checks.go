@@ -8,11 +8,13 @@ import (
 	"time"
 )
 
-// keepChecks is how long a record stays after it was last renewed.
-const keepChecks = 7 * 24 * time.Hour
+// keepChecks is how long a record stays after it was last renewed. It outlasts the use of most
+// images, because only the record of a download tells it from a local build once access is denied.
+const keepChecks = 365 * 24 * time.Hour
 
 // Checks is what the jobs of a host share about their checks for newer images. Each job has its own
-// shim, so the records are files. A record that is lost or cannot be written costs another check.
+// shim, so the records are files. A record that is lost or cannot be written costs another check,
+// and lets a job run the host's copy, with a notice, if the registry denies access.
 type Checks struct {
 	Dir string // "": nothing is shared
 

@@ -31,6 +31,10 @@ func (i Image) mayBePushedAgain(name string) bool {
 	return hasRegistry && !strings.Contains(name, "@") && i.hasRepositoryDigest
 }
 
+// pinned returns the name, which must have a tag at most, with the image's digest instead. Checks has
+// a record of it if the host has found the image in its registry.
+func (i Image) pinned(name string) string { return repositoryOf(name) + "@" + i.Digest }
+
 // registryOf returns the host name of an image's registry.
 func registryOf(name string) string {
 	if first, _, _ := strings.Cut(name, "/"); strings.ContainsAny(first, ".:") {
@@ -41,7 +45,8 @@ func registryOf(name string) string {
 
 // refresh returns the image that the registry has under the tag of a cached image. If the registry
 // cannot tell, it says so to progress and returns cached, so that offline hosts keep working. It
-// fails if the registry denies access, or has another image that the host cannot download.
+// fails if the registry denies access to an image that came from it, or has
+// another image that the host cannot download.
 func (c Container) refresh(ctx context.Context, name string, cached Image, progress io.Writer) (Image, error) {
 	if !cached.mayBePushedAgain(name) {
 		return cached, nil
@@ -58,11 +63,12 @@ func (c Container) refresh(ctx context.Context, name string, cached Image, progr
 	}
 	// Podman and Docker's containerd store, in which the ID is the digest, also record a digest for a
 	// local build, which must not be replaced. Pulling that digest tells, and transfers no data.
-	pinned := func(i Image) string { return repositoryOf(name) + "@" + i.Digest }
-	mayBeLocal := (c.Engine.Podman || cached.ID == cached.Digest) && !c.Checks.noted(pinned(cached), keepChecks)
+	// Docker Hub also denies access to a repository that does not exist.
+	mayBeLocal := (c.Engine.Podman || cached.ID == cached.Digest) && !c.Checks.noted(cached.pinned(name), keepChecks)
 	var pull quietResult
 	if mayBeLocal {
-		if pull = c.downloadQuietly(ctx, pinned(cached), io.Discard); errors.Is(pull.err, errNotInRegistry) {
+		pull = c.downloadQuietly(ctx, cached.pinned(name), io.Discard)
+		if errors.Is(pull.err, errNotInRegistry) || pull.wasDenied() {
 			return keep("it may have been built on the host (--pull always replaces it)")
 		}
 	}
@@ -91,7 +97,7 @@ func (c Container) refresh(ctx context.Context, name string, cached Image, progr
 	if err != nil {
 		return Image{}, marked{err, ErrHost}
 	}
-	c.Checks.note(pinned(image))
+	c.Checks.note(image.pinned(name))
 	if image.ID != cached.ID {
 		_, _ = fmt.Fprintf(progress, "rc: downloaded a newer version of image %s\n", name)
 	}
@@ -114,7 +120,7 @@ func (r quietResult) foundOtherImage() bool {
 // wasDenied reports whether the registry has refused to tell the host about the image.
 func (r quietResult) wasDenied() bool {
 	cause := causeOfPull(LastMessage(r.messages))
-	return cause == pullPrivate || cause == pullMissingOrPrivate
+	return r.err != nil && (cause == pullPrivate || cause == pullMissingOrPrivate)
 }
 
 // pullWatcher collects the messages of a pull, and stops a timer when they show that the registry

@@ -42,7 +42,7 @@ esac`
 		"tagged on the host":      {tagErr: unknown, asks: true, says: "lacks that tag"},
 		"offline":                 {digestErr: offline, tagErr: offline, asks: true, says: "unreachable"},
 		"logged out":              {digestErr: "unauthorized", tagErr: "unauthorized", asks: true, fails: "add --pull missing"},
-		"denied with Podman":      {podman: true, digestErr: "requested access to the resource is denied", asks: true, fails: "denies access"},
+		"built, and denied":       {id: "sha256:aa", digestErr: "requested access to the resource is denied", asks: true, says: "built on the host"},
 		"newer one does not fit":  {tagErr: "no space left on device", asks: true, err: ErrNoSpace},
 		"offline with Podman":     {podman: true, digestErr: offline, asks: true, says: "unreachable"},
 		"rate limit":              {tagErr: "1: Pulling from lab/train\ntoomanyrequests", asks: true, says: "toomanyrequests"},
@@ -117,6 +117,17 @@ func TestAnImageFromARegistryIsCheckedWithOnePull(t *testing.T) {
 	}
 }
 
+func TestAnImageThatTheHostHasDownloadedIsNotTakenForALocalBuild(t *testing.T) {
+	c, _ := fakeRegistry(t, `[ ! -s "$0.pulls" ] || { echo denied >&2; exit 1; }`)
+	c.Engine.Podman = true
+	if _, err := c.Obtain(t.Context(), "lab/train:1", model.PullAlways, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Obtain(t.Context(), "lab/train:1", "", io.Discard); !strings.Contains(fmt.Sprint(err), "denies access") {
+		t.Errorf("error %v, want that the registry denies access", err)
+	}
+}
+
 func TestASilentRegistryIsSkippedForAWhile(t *testing.T) {
 	c, pulls := fakeRegistry(t, ":")
 	silent, _ := fakeRegistry(t, "exec sleep 600")
@@ -182,7 +193,7 @@ esac`
 	} {
 		digest := "sha256:" + test.digest
 		image, err := fake(t, script, time.Minute).ObtainDigest(t.Context(), "store:5000/train:1", digest, test.policy, io.Discard)
-		if image.ID != test.want || (err == nil) != (image.Digest == digest) {
+		if image.ID != test.want || errors.Is(err, ErrNoDigest) == (image.Digest == digest) {
 			t.Errorf("%+v: got %+v and error %v", test, image, err)
 		}
 	}

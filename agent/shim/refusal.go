@@ -42,6 +42,8 @@ func RefusalOf(err error) model.Refusal {
 		return model.RefusalNoRoom
 	case errors.As(err, new(engineError)), errors.Is(err, container.ErrHost):
 		return model.RefusalEngine
+	case errors.Is(err, container.ErrNoDigest):
+		return model.RefusalImage
 	}
 	return model.RefusalNone
 }

@@ -38,5 +38,5 @@ func AvoidedHosts(a *wire.Array) string {
 	if len(a.AvoidedHosts) == 0 {
 		return ""
 	}
-	return human.Clean(strings.Join(a.AvoidedHosts, ", ")) + ", where its program, directory or account is missing"
+	return human.Clean(strings.Join(a.AvoidedHosts, ", ")) + ", where its program, directory, image or account is missing"
 }
