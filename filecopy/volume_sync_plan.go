@@ -144,7 +144,7 @@ func (p *syncPlanner) planListed(e *entry) {
 
 	switch {
 	// The client has a symlink that points outside the source, but the host has real files there.
-	// Keep them, because rc volume add advises uploading a link's target with rc cp -L.
+	// Keep them, because they may be the only copy of the link's target.
 	case hasLinkTarget:
 		p.Linked.add(name)
 		p.linked[name] = true
@@ -235,6 +235,11 @@ func (p *syncPlanner) planRemovals() error {
 			continue
 		}
 		inTheWay := p.isInTheWay(name)
+		// Replacing an uploaded link to the outside, usually with its target, deletes no data.
+		if e != nil && LeadsOut(name, string(there.Target)) && !p.isForeign(name, 0) {
+			p.remove = append(p.remove, name)
+			continue
+		}
 		if inTheWay && p.NoDelete && !isDir {
 			return fmt.Errorf("%q has changed its type locally, so it must be deleted; omit --no-delete", p.retyped(name))
 		}

@@ -11,7 +11,8 @@ type volumeSyncCmd struct {
 	Paths         []string `arg:"" optional:"" name:"path" help:"Data volumes, or paths in one output volume. The default is all of this checkout's data volumes."`
 	Force         bool     `xor:"force" help:"Allow deleting most files, overwriting changes by jobs or other checkouts, and changing an output volume that a running job uses."`
 	NoDelete      bool     `xor:"delete" help:"Keep the files that are missing locally."`
-	IgnoreChanges bool     `xor:"force,delete" help:"Sync nothing, and stop checking for local changes until the next sync."`
+	Dereference   bool     `short:"L" xor:"links" help:"Upload the targets of symlinks that lead out of a data volume, and keep syncing them."`
+	IgnoreChanges bool     `xor:"force,delete,links" help:"Sync nothing, and stop checking for local changes until the next sync."`
 	Quiet         bool     `short:"q" help:"Hide transfer progress."`
 	volumeFlags
 }
@@ -28,7 +29,7 @@ func (v *volumeSyncCmd) Run(a *app) error {
 	}
 	defer s.Cluster.Client.Close()
 	s.Progress = show.update
-	summary, synced, err := s.Sync(a.ctx, volume.SyncOptions{Paths: v.Paths, Force: v.Force, NoDelete: v.NoDelete, IgnoreChanges: v.IgnoreChanges})
+	summary, synced, err := s.Sync(a.ctx, volume.SyncOptions{Paths: v.Paths, Force: v.Force, NoDelete: v.NoDelete, IgnoreChanges: v.IgnoreChanges, Dereference: v.Dereference})
 	show.close()
 	if a.outcome != nil {
 		a.outcome.synced = synced

@@ -28,8 +28,9 @@ func (u colleague) keepsTheFullDataset() {
 func (u colleague) copiesLinks(flags string) {
 	u.c.t.Helper()
 	u.must(`mkdir -p linked/sub disk; echo 1 | tee linked/labels >disk/a; ln -s "$PWD/disk" linked/images
-		ln -s ../../disk/a linked/sub/file; ln -s /absent linked/broken`)
-	u.must(u.says(0, "rc volume add linked "+flags, `instead: (rc volume clear .*)`))
+		ln -s ../../disk/a linked/sub/file; ln -s /absent linked/broken
+		mkdir disk/.ssh; touch disk/.ssh/id_rsa; ln -s ../disk/.ssh/id_rsa linked/key; ln -s "$PWD/disk" disk/loop`)
+	u.must(u.says(0, "rc volume add linked "+flags, `instead: (rc volume sync .*)`))
 }
 
 func TestVolumeSyncKeepsOnlyCopies(t *testing.T) {
@@ -40,15 +41,25 @@ func TestVolumeSyncKeepsOnlyCopies(t *testing.T) {
 	const read = "rc run cat linked/labels linked/images/a linked/sub/file"
 	u.copiesLinks("")
 	u.wants(read, "1\n1\n1")
-	u.says(0, "echo 2 | tee linked/labels >disk/a; rc volume sync linked", "does not update")
-	update := u.says(0, "rc volume sync linked --force --yes", `To update them: (.*)`)
-	u.wants(read, "2\n1\n1")
-	u.wants(update+" >&2; "+read, "2\n2\n2")
+	u.wants("touch disk/a; rc run find linked/ -type f -name key -o -name id_rsa", "")
+	for _, edit := range []string{"echo 2 >disk/a", "echo 3 >disk/b"} {
+		u.must(u.says(2, edit+"; "+read, `(?s)would not see your changes.*?: +((?:mkdir|rc) [^\n]*)`))
+	}
+	u.wants(read+" linked/images/b", "1\n2\n2\n3")
 
-	t.Log("a later sync uploads a directory of links")
-	u.must(`mkdir linked/val; for n in $(seq 20); do ln -s "$PWD/disk/a" linked/val/$n; done; ln -s "$PWD/disk" linked/val/dir`)
-	u.must(u.says(0, "rc volume sync linked", `instead: (rc volume clear linked/val/dir --yes && rc cp -L linked/val/ \S+)\n`))
-	u.wants("rm -r disk; rc run cat linked/val/20 linked/val/dir/a", "2\n2")
+	t.Log("a new link is followed only on request, and only with consent if git tracks it")
+	u.must(`mkdir other; echo 4 >other/c; ln -s ../other linked/new; git add -f linked/new`)
+	follow := u.says(0, "rc volume sync linked", `"new".*\s*.*instead: (.*)`)
+	u.says(2, follow, "which git tracks")
+	u.wants("git rm -q --cached linked/new; "+follow+" >&2; rc run cat linked/new/c", "4")
+
+	t.Log("the volume keeps the only copy, and jobs notice if it is cleared")
+	u.wants("mv other gone; rc run cat linked/new/c", "4")
+	u.must(u.says(125, "rc volume sync linked --force --yes", `without deleting: +(.*)`))
+	u.wants("rc run cat linked/new/c", "4")
+	u.says(2, "echo 5 >gone/c; mv gone other; "+read, "linked/new/c")
+	u.must("rc volume sync linked; rc volume clear linked/new --yes")
+	u.says(2, read, "no record")
 }
 
 func TestEveryHostReceivesTheTargetsOfLinks(t *testing.T) {

@@ -56,22 +56,37 @@ func splitRoot(name string) (root string, elements []string) {
 	return root, strings.Split(filepath.ToSlash(name[len(root):]), "/")
 }
 
-// TrackedLink returns the first symlink that Git tracks on the way to the absolute path name, or ""
-// if there is none. The repository's author, rather than the user, chose where such a link leads.
-func TrackedLink(ctx context.Context, name string) string {
-	for _, link := range routeTo(name).links {
-		top := workTreeOf(filepath.Dir(link))
-		relative, err := filepath.Rel(top, link)
-		if top == "" || err != nil {
-			continue
-		}
-		// Some file systems ignore case, so the user's spelling can differ from the index.
-		tracked, err := runGit(ctx, top, "ls-files", "-z", "--", ":(literal,icase)"+filepath.ToSlash(relative))
-		if tracked != "" || (err != nil && indexMentions(top, link)) {
-			return link
+// TrackedLink returns the first symlink that Git tracks on the way to the absolute paths in names, or
+// "" if there is none. The repository's author, rather than the user, chose where such a link leads.
+func TrackedLink(ctx context.Context, names ...string) string {
+	tracks := map[string]func(link string) bool{"": func(string) bool { return false }} // by work tree
+	for _, name := range names {
+		for _, link := range routeTo(name).links {
+			top := workTreeOf(filepath.Dir(link))
+			if tracks[top] == nil {
+				tracks[top] = trackedIn(ctx, top)
+			}
+			if tracks[top](link) {
+				return link
+			}
 		}
 	}
 	return ""
+}
+
+// trackedIn returns a function that reports whether the work tree top tracks an absolute path.
+func trackedIn(ctx context.Context, top string) func(file string) bool {
+	listed, err := runGit(ctx, top, "ls-files", "-z")
+	if err != nil {
+		return func(file string) bool { return indexMentions(top, file) }
+	}
+	// Some file systems ignore case, so the user's spelling can differ from the index.
+	tracked := slices.Sorted(strings.SplitSeq(strings.ToLower(listed), "\x00"))
+	return func(file string) bool {
+		relative, _ := filepath.Rel(top, file) // top contains it
+		_, found := slices.BinarySearch(tracked, strings.ToLower(filepath.ToSlash(relative)))
+		return found
+	}
 }
 
 // inherited returns the strictest secrecy level among the directories in names and their ancestors.
@@ -86,8 +101,13 @@ func (p *places) inherited(names []string) (kind secrecy) {
 
 // LeadsToCredentials reports whether an absolute path is a credential, is in a credential directory,
 // or links to either. It does not search a directory.
-func LeadsToCredentials(name string) bool {
-	p, names := findPlaces(), routeTo(name).names
+func LeadsToCredentials(name string) bool { return CredentialFilter()(name) }
+
+// CredentialFilter returns a LeadsToCredentials that is fast for many paths.
+func CredentialFilter() func(name string) bool { return findPlaces().leadsToCredentials }
+
+func (p *places) leadsToCredentials(name string) bool {
+	names := routeTo(name).names
 	isCredential := func(file string) bool { return p.secrecyOf(file, false) >= credential }
 	return p.inherited(names) >= credential || slices.ContainsFunc(names, isCredential)
 }

@@ -108,12 +108,7 @@ func (s *Session) deleteFiles(ctx context.Context, d *deletion) (deleted []strin
 			continue
 		}
 		deleted = append(deleted, below)
-		// The manifest lists no files behind an outside link, so it stays valid when the user replaces
-		// the link with a copy of its target.
-		local := s.localPath(path.Join(d.entry.Path, below))
-		target, _ := os.Readlink(local) // "" unless it is a link
-		isOutsideLink := below != "." && filecopy.LeadsOut(below, target)
-		if _, missing := os.Lstat(local); missing == nil && d.oldHost == "" && !isOutsideLink {
+		if _, missing := os.Lstat(s.localPath(path.Join(d.entry.Path, below))); missing == nil && d.oldHost == "" {
 			if err := s.store.ForgetManifest(d.dir); err != nil {
 				return deleted, err
 			}

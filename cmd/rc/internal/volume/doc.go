@@ -13,7 +13,7 @@
 //     and existing.go a volume that exists already. upload.go selects the local files, results.go
 //     finds the unfetched job results, and merge.go chooses between versions.
 //   - sync: sync.go updates a data volume, and sync_outputs.go some paths in an output volume.
-//     links.go gives the advice of add and sync about links that lead out of a volume.
+//     links.go handles the symlinks that lead out of a volume.
 //   - move: move_plan.go plans, and move.go performs the steps. move_add.go and move_manual.go
 //     handle rc volume add on another host, and move_lost.go gives advice about a lost host.
 //   - clear and remove: clear.go and remove.go, with the guards in delete.go.

@@ -60,6 +60,9 @@ func (s *Session) isOutputPath(typed string) bool {
 
 // syncOutputs is Sync for paths in an output volume.
 func (s *Session) syncOutputs(ctx context.Context, o SyncOptions) (summary string, synced []failure.SyncedCopy, err error) {
+	if o.Dereference {
+		return "", nil, refuse("--dereference applies only to data volumes")
+	}
 	y := &outputSyncer{syncer: &syncer{Session: s, SyncOptions: o}}
 	if err := y.locatePaths(ctx); err != nil {
 		return "", nil, err

@@ -20,6 +20,9 @@ func (y *syncer) commandWith(flags ...string) []string {
 	if y.NoDelete {
 		flags = append(flags, "--no-delete")
 	}
+	if y.Dereference {
+		flags = append(flags, "--dereference")
+	}
 	return y.volumeCommand("sync", y.volume.Path, flags...)
 }
 

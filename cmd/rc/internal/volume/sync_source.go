@@ -39,7 +39,7 @@ func (s *Session) sourceOf(ctx context.Context, mountPoint string, u *upload) (s
 	if source.ID, err = s.sourceID(ctx, mountPoint); err != nil || u.dir == "" {
 		return source, err
 	}
-	source.Changed, err = localchanges.ChangeTimes(ctx, u.dir)
+	source.Changed, err = localchanges.ChangeTimes(ctx, u.dir, u.followed...)
 	return source, err
 }
 

@@ -31,6 +31,9 @@ type upload struct {
 	// contents are not listed separately.
 	skipped  []string
 	warnings []string // about credentials, to show when the upload begins
+	// outside lists the symlinks in files that lead out of the directory, and followed those that
+	// files has replaced with their targets. Both are sorted.
+	outside, followed []string
 }
 
 // listUpload lists the local directory at a mount point. It includes ignored files, but skips
@@ -41,10 +44,14 @@ func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, e
 	} else if warning != "" {
 		s.Warn(suggest.Text(warning))
 	}
-	local := s.localPath(mountPoint)
-	if _, err := os.Lstat(local); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(s.localPath(mountPoint)); errors.Is(err, fs.ErrNotExist) {
 		return &upload{}, nil
 	}
+	return s.listDir(ctx, s.localPath(mountPoint))
+}
+
+// listDir is listUpload for the absolute path of an existing directory.
+func (s *Session) listDir(ctx context.Context, local string) (*upload, error) {
 	all, err := filecopy.ReadVolumeTree(ctx, local, filecopy.Options{Note: asText(s.Warn)})
 	if errors.Is(err, filecopy.ErrNotFound) {
 		return nil, refuse("%v; fix or remove the link, or name a directory on the host with --dir", err)
@@ -68,6 +75,9 @@ func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, e
 	u := &upload{files: make(filecopy.VolumeTree, len(screened.Allowed)), skipped: screened.Skipped, warnings: screened.Notes}
 	for _, name := range screened.Allowed {
 		u.files[name] = all[name]
+		if filecopy.LeadsOut(name, all[name].Target) {
+			u.outside = append(u.outside, name)
+		}
 	}
 	u.dir, err = filepath.EvalSymlinks(local)
 	return u, err
@@ -81,8 +91,16 @@ func (s *Session) confirmUpload(ctx context.Context, mountPoint string, u *uploa
 	if u.dir == "" {
 		return nil
 	}
-	if link := worktree.TrackedLink(ctx, s.localPath(mountPoint)); link != "" {
-		return s.Confirm(fmt.Sprintf("follow the symbolic link %q, which git tracks, and upload %q", link, u.dir))
+	routes := []string{s.localPath(mountPoint)}
+	for _, link := range u.followed {
+		routes = append(routes, filepath.Join(u.dir, link))
+	}
+	if link := worktree.TrackedLink(ctx, routes...); link != "" {
+		uploaded := fmt.Sprintf("%q", u.dir)
+		if len(u.followed) > 0 {
+			uploaded += " with the targets of its links"
+		}
+		return s.Confirm(fmt.Sprintf("follow the symbolic link %q, which git tracks, and upload %s", link, uploaded))
 	}
 	if listed && !localpath.Within(u.dir, s.File.Root) {
 		return s.Confirm(fmt.Sprintf("upload %q from outside the project", u.dir))

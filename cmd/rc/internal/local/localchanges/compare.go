@@ -20,7 +20,7 @@ type comparison struct {
 	progress func()
 
 	record     *manifest.Record // the first one that the walk has not passed; nil after the last
-	skippedDir string           // the last directory that had a cacheTag or was unreadable, with a final slash
+	skippedDir string           // the last directory that had a cacheTag or was out of reach, with a final slash
 
 	// The results cover only files and symlinks. Credentials are never uploaded, so they appear in
 	// added.
@@ -29,6 +29,7 @@ type comparison struct {
 	unread        []error
 	uploaded      int
 	hasData       bool // the directory has more than caches and placeholders
+	hasFollowed   bool // the walk has followed a symlink, because its target was uploaded
 }
 
 func (c *comparison) run(ctx context.Context) error {
@@ -36,7 +37,7 @@ func (c *comparison) run(ctx context.Context) error {
 		return err
 	}
 	skip := func(dir string, err error) { c.skippedDir, c.unread = dir+"/", append(c.unread, err) }
-	if err := walk(ctx, c.Dir, "", skip, func(e worktree.Entry) error { return c.visit(ctx, e) }); err != nil {
+	if err := walk(ctx, c.Dir, "", skip, func(e *worktree.Entry) error { return c.visit(ctx, e) }); err != nil {
 		return err
 	}
 	return c.skipTo(nil)
@@ -68,7 +69,7 @@ func (c *comparison) skipTo(name []byte) error {
 	return nil
 }
 
-func (c *comparison) visit(ctx context.Context, e worktree.Entry) error {
+func (c *comparison) visit(ctx context.Context, e *worktree.Entry) error {
 	if err := c.skipTo([]byte(e.Path)); err != nil {
 		return err
 	}
@@ -76,6 +77,13 @@ func (c *comparison) visit(ctx context.Context, e worktree.Entry) error {
 	if IsCache(e.Path) {
 		return fs.SkipDir
 	}
+	isNew := c.record == nil || string(c.record.Name) != e.Path
+	isCopiedLink := e.Target != "" && !isNew && c.record.Local.Kind != manifest.Link
+	if isCopiedLink && !follow(c.Dir, e) { // its disk may be unmounted, or emptied to save space
+		c.skippedDir = e.Path + "/"
+		return c.advance()
+	}
+	c.hasFollowed = c.hasFollowed || isCopiedLink
 	if e.Mode.IsDir() {
 		if _, err := os.Lstat(filepath.Join(c.Dir, e.Path, cacheTag)); err != nil {
 			return nil
@@ -84,17 +92,16 @@ func (c *comparison) visit(ctx context.Context, e worktree.Entry) error {
 		return fs.SkipDir
 	}
 	c.progress()
-	isNew := c.record == nil || string(c.record.Name) != e.Path
 	if isNew && c.manifest != nil && cacheWord().MatchString(e.Path) {
 		return nil
 	}
 	c.hasData = c.hasData || !worktree.IsPlaceholder(e.Path)
 	if isNew {
-		c.added = append(c.added, e)
+		c.added = append(c.added, *e)
 		return nil
 	}
-	if !c.isUploaded(ctx, e) {
-		c.edited = append(c.edited, e)
+	if !c.isUploaded(ctx, *e) {
+		c.edited = append(c.edited, *e)
 	}
 	return c.advance()
 }

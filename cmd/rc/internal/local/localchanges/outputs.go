@@ -14,12 +14,12 @@ import (
 // subdirectory that it could not search.
 func FindOutputs(ctx context.Context, project, dir string, isChanged func(worktree.Entry) bool) (changed []worktree.Entry, unread []error, _ error) {
 	skip := func(_ string, err error) { unread = append(unread, err) }
-	err := walk(ctx, dir, "", skip, func(e worktree.Entry) error {
+	err := walk(ctx, dir, "", skip, func(e *worktree.Entry) error {
 		if IsCache(e.Path) {
 			return fs.SkipDir
 		}
-		if !e.Mode.IsDir() && !filename.IsDesktopMetadata(e.Path) && isChanged(e) {
-			changed = append(changed, e)
+		if !e.Mode.IsDir() && !filename.IsDesktopMetadata(e.Path) && isChanged(*e) {
+			changed = append(changed, *e)
 		}
 		return nil
 	})

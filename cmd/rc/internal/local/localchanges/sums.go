@@ -140,6 +140,9 @@ func (s *sums) read(ctx context.Context, e worktree.Entry) (digest, error) {
 		return digest{}, cmp.Or(err, context.Cause(ctx))
 	}
 	after, err := examine(dir, e.Path)
+	if after.Target != "" {
+		follow(s.dir, &after)
+	}
 	if after.Size != e.Size || after.Modified != e.Modified || after.Changed != e.Changed {
 		return digest{}, cmp.Or(err, errRewritten)
 	}

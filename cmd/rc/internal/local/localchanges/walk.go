@@ -43,10 +43,13 @@ func IsCache(name string) bool {
 var cacheWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)(^|\PL)cached?(\PL|$)`) })
 
 // ChangeTimes returns the ctime of each regular file below dir by relative path, for
-// manifest.Record.Changed.
-func ChangeTimes(ctx context.Context, dir string) (map[string]int64, error) {
+// manifest.Record.Changed. It follows only the symlinks in followed, which must be sorted.
+func ChangeTimes(ctx context.Context, dir string, followed ...string) (map[string]int64, error) {
 	times := map[string]int64{}
-	return times, walk(ctx, dir, "", nil, func(e worktree.Entry) error {
+	return times, walk(ctx, dir, "", nil, func(e *worktree.Entry) error {
+		if _, found := slices.BinarySearch(followed, e.Path); found {
+			follow(dir, e)
+		}
 		if e.Mode.IsRegular() {
 			times[e.Path] = e.Changed
 		}
@@ -56,9 +59,10 @@ func ChangeTimes(ctx context.Context, dir string) (map[string]int64, error) {
 
 // walk visits the entries that an upload would list, in manifest order. It starts at below, a
 // subdirectory of top. If visit returns fs.SkipDir, walk continues with the entry's next sibling.
+// It enters a symlink only if visit has called follow.
 //
 // If unread is not nil, it receives each subdirectory that cannot be listed, and walk continues.
-func walk(ctx context.Context, top, below string, unread func(dir string, err error), visit func(worktree.Entry) error) error {
+func walk(ctx context.Context, top, below string, unread func(dir string, err error), visit func(*worktree.Entry) error) error {
 	entries, err := list(ctx, top, below)
 	if err != nil {
 		if unread == nil || below == "" || ctx.Err() != nil {
@@ -68,7 +72,7 @@ func walk(ctx context.Context, top, below string, unread func(dir string, err er
 		return nil
 	}
 	for _, e := range entries {
-		err := visit(e)
+		err := visit(&e)
 		if err == nil && e.Mode.IsDir() {
 			err = walk(ctx, top, e.Path, unread, visit)
 		}
@@ -77,6 +81,24 @@ func walk(ctx context.Context, top, below string, unread func(dir string, err er
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// follow makes the entry of a symlink below top describe its target, and reports whether it could.
+func follow(top string, e *worktree.Entry) bool {
+	target, err := filepath.EvalSymlinks(filepath.Join(top, e.Path))
+	if err != nil {
+		return false
+	}
+	dir, err := os.Open(filepath.Dir(target))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = dir.Close() }() // it was only read
+	mode, stamp, err := worktree.LstatAt(dir, filepath.Base(target))
+	if err == nil {
+		e.Mode, e.Stamp, e.Target = mode, stamp, ""
+	}
+	return err == nil
 }
 
 // A large directory is examined by several goroutines, because each file can cost a round trip on a
