@@ -19,7 +19,6 @@ import (
 
 	"rcd/cmd/rc/internal/array"
 	"rcd/cmd/rc/internal/cli/failure"
-	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/local/fetchplan"
 	"rcd/cmd/rc/internal/local/ledger"
@@ -349,9 +348,6 @@ func (t *transfer) err() error {
 	case t.report.Missing > 0 && t.ended:
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: textfmt.Count(t.report.Missing, "file") + " could not be fetched"}
 	case t.absent != nil:
-		if advice, areIDs := describe.OneJobAdvice("fetch", t.id, t.absent...); areIDs {
-			return &absentError{failure.NotFound(advice.Text, advice.Steps...)}
-		}
 		return &absentError{failure.NotFound(fmt.Sprintf("%s has no results at %.100q; name a file or a directory, not a pattern", t.id, t.absent[0]),
 			suggest.RC("List", "files", t.id))}
 	}
