@@ -164,7 +164,7 @@ type ArrayMember struct {
 
 	// LastLine is the last nonblank line of the member's logs, if requested. It has at most
 	// MaxLastLine bytes and no control characters. For a line that was redrawn, such as a progress
-	// bar, it is the final text.
+	// bar, it is the final text. If an exception ended the member, it is the exception's line.
 	LastLine string `json:"last_line,omitempty"`
 	// LastLineMissing is set if the logs are private or no longer stored, or if the controller
 	// could not read them in time.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -14,12 +15,15 @@ import (
 	"rcd/raftnode"
 	"rcd/relay"
 	"rcd/wire"
+	"rcd/wire/errorlog"
 )
 
 // Limits on reading the logs of each job when the jobs of a job array are listed.
 const (
 	// lastLineBytes is how much of the end of a job's logs is searched for the last line.
 	lastLineBytes = 8 << 10
+	// lastLineRoom is how much of a line fits beside an ellipsis.
+	lastLineRoom = wire.MaxLastLine - len("…")
 	// resultLineBytes is how far back to search a job's logs for the last ordinary line when they
 	// end in a progress bar. Python's tqdm writes this much in about an hour.
 	resultLineBytes = 4 << 20
@@ -80,7 +84,8 @@ func mayHaveOutput(job *model.Job) bool {
 	return job.StartedAtMS != 0
 }
 
-// lastLine returns the last line of a job's logs, or false if the end of the logs is unavailable.
+// lastLine returns the last line of a job's logs, or the exception with which it has failed. It
+// returns false if the end of the logs is unavailable.
 // If a running job's host does not respond, it returns the last line of the controllers' copy.
 func (s *server) lastLine(r *http.Request, who auth.Identity, job *model.Job) (string, bool) {
 	ctx, cancel := context.WithTimeout(r.Context(), searchTimeout)
@@ -93,9 +98,10 @@ func (s *server) lastLine(r *http.Request, who auth.Identity, job *model.Job) (s
 			return "", false
 		}
 		if job.State == model.JobSucceeded {
-			end = s.beforeBars(r, who, job, end)
+			return s.beforeBars(r, who, job, end).line(), true
 		}
-		return end.line(), true
+		exception := errorlog.Exception(new(wireJob(who, job)), string(end.bytes))
+		return cmp.Or(textfmt.Ellipsis(exception, lastLineRoom), end.line()), true
 	}
 	near := s.backend.Copied(job)
 	end, complete := s.readEnd(r, who, job, lastLineBytes, near, near+searchStep)
@@ -190,10 +196,9 @@ func (e *outputEnd) add(data relay.Data) {
 
 // line returns the last line, shortened to wire.MaxLastLine bytes. An ellipsis marks omitted text.
 func (e *outputEnd) line() string {
-	const room = wire.MaxLastLine - len("…")
 	line, first := textfmt.LastLine(string(e.bytes))
 	if line == "" || !first || !e.cut {
-		return textfmt.Ellipsis(line, room)
+		return textfmt.Ellipsis(line, lastLineRoom)
 	}
-	return "…" + textfmt.Bytes(line[max(len(line)-room, 0):], room)
+	return "…" + textfmt.Bytes(line[max(len(line)-lastLineRoom, 0):], lastLineRoom)
 }

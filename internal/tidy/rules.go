@@ -125,6 +125,7 @@ var layers = map[string]int{
 	"relay/session":    3,
 	"scheduler":        2,
 	"wire":             2,
+	"wire/errorlog":    3,
 
 	"internal/auth/adminkey": 3,
 	"internal/auth/credfile": 1,

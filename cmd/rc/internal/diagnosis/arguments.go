@@ -14,6 +14,7 @@ import (
 	"rcd/internal/jobenv/script"
 	"rcd/model"
 	"rcd/wire"
+	"rcd/wire/errorlog"
 )
 
 // This file blames a failure on a local path in the job's arguments when the error does not mention
@@ -31,10 +32,10 @@ type argumentPatterns struct {
 
 var argumentTexts = sync.OnceValue(func() argumentPatterns {
 	return argumentPatterns{
-		output: anyOf(`(^|[-_.+])(o|out(put)?|save|log(ging|s)?|cache|te?mp|results?|dest|work|export)(dir|path|file)?($|[-_.])`,
+		output: errorlog.AnyOf(`(^|[-_.+])(o|out(put)?|save|log(ging|s)?|cache|te?mp|results?|dest|work|export)(dir|path|file)?($|[-_.])`,
 			`>$|^hydra\.|^(home|pwd|path|virtual_env|ld_library_path)$`),
 		secret: regexp.MustCompile(`credential|secret|passw|token($|[^i])|(api|ssh|private|tls|ssl).?key|key.?file|cert|identity|auth($|[^o])|env.?file|service.?account`),
-		otherCause: anyOf(
+		otherCause: errorlog.AnyOf(
 			`\b(ModuleNotFound|Import|Syntax|Indentation|Tab|Name|Memory|NotImplemented|Connection\w*|Timeout|HTTP|URL|SSL)Error\b`,
 			`AttributeError: (module|type object)|TypeError: .*\b(keyword|positional) argument|No module named`,
 			`(?i)unrecognized arguments|arguments are required|invalid choice|no such option|(unknown|invalid|unrecognized) (option|flag)|could not override`,
@@ -165,7 +166,7 @@ func (q *inquiry) hostSees(p outsidePath) bool {
 // mayLack reports whether the job's error could be caused by p being absent on the host.
 func (q *inquiry) mayLack(p outsidePath) bool {
 	texts := argumentTexts()
-	if slices.ContainsFunc(q.errors, texts.otherCause.MatchString) || slices.ContainsFunc(q.errors, patterns().crash.MatchString) {
+	if slices.ContainsFunc(q.errors, texts.otherCause.MatchString) || slices.ContainsFunc(q.errors, errorlog.IsCrash) {
 		return false
 	}
 	if slices.ContainsFunc(q.errors, func(line string) bool { return strings.Contains(line, p.word) }) {

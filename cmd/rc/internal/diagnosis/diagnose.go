@@ -5,6 +5,7 @@ import (
 	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
+	"rcd/wire/errorlog"
 )
 
 // Facts is everything that a diagnosis depends on. Its paths are absolute and local.
@@ -115,7 +116,7 @@ func (q *inquiry) diagnose() Diagnosis {
 	if q.Job.State != model.JobFailed.String() {
 		return q.packages()
 	}
-	q.errors = append([]string{q.Job.Message}, fatalErrors(q.Job, q.Log)...)
+	q.errors = append([]string{q.Job.Message}, errorlog.Fatal(q.Job, q.Log, hasSymptom)...)
 	rules := []func() Diagnosis{q.unsuitableGPU, q.hiddenGPU, q.readOnlyVolume, q.emptyOutputs, q.ignoredPath, q.reportedOutside, q.packages, q.outsideArgument}
 	if FailedWithoutFiles(q.Job) {
 		rules = []func() Diagnosis{q.unsuitableGPU, q.hiddenGPU, q.notSynced}

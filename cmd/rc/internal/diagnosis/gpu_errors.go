@@ -10,6 +10,7 @@ import (
 
 	"rcd/model"
 	"rcd/wire"
+	"rcd/wire/errorlog"
 )
 
 // This file finds errors in the output of a job that another card can cure. Programs have no code for them.
@@ -118,7 +119,7 @@ func findCardError(lines []string) (found cardError) {
 // in ascending order.
 func supportedCapabilities(log string) (all []int) {
 	texts := cardTexts()
-	for _, line := range plainLines(strings.ToLower(log)) {
+	for _, line := range errorlog.PlainLines(strings.ToLower(log)) {
 		builds := texts.builds.FindStringSubmatch(line)
 		if builds == nil {
 			continue

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/jobenv/script"
 	"rcd/internal/text/suggest"
+	"rcd/wire/errorlog"
 )
 
 // This file blames a missing GPU on a job that set CUDA_VISIBLE_DEVICES itself. Research scripts
@@ -27,7 +28,7 @@ type hiddenGPUPatterns struct {
 
 var hiddenGPUTexts = sync.OnceValue(func() hiddenGPUPatterns {
 	return hiddenGPUPatterns{
-		noGPU: anyOf(
+		noGPU: errorlog.AnyOf(
 			`(?i)\bno (cuda[- ](capable )?|visible |supported |available )?(gpu|cuda device)s?\b`,
 			`(?i)\bno cuda-capable device|cuda_?error_?no_?device|found no nvidia driver|cuda\.is_available\(\) is false`,
 			`(?i)\b(cuda|gpus?) (is |are )?(not available|unavailable|not found)|invalid cuda .device=`,

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/local/localpath"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
+	"rcd/wire/errorlog"
 )
 
 // This file warns that the user's local version of PyTorch may be too old for a job's GPU.
@@ -22,7 +23,7 @@ func mayHaveOldPackages(f Facts) bool {
 	if !f.GotLocalPackages || slices.ContainsFunc(f.Job.Cards, isTooOld) {
 		return false
 	}
-	lines := fatalErrors(f.Job, f.Log)
+	lines := errorlog.Fatal(f.Job, f.Log, hasSymptom)
 	return findCardError(lines).noKernel || slices.ContainsFunc(lines, unknownArchitecture.MatchString)
 }
 

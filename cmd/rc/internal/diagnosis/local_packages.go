@@ -14,6 +14,7 @@ import (
 	"rcd/internal/jobenv/packagelist"
 	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfmt"
+	"rcd/wire/errorlog"
 )
 
 // This file bases the advice about a module on what provides it on the user's machine.
@@ -237,7 +238,7 @@ func (a packageAdvisor) forChangedPackage(output string) suggest.Message {
 	if !changedAPI.MatchString(output) || strings.Contains(output, "object has no attribute") {
 		return suggest.Message{}
 	}
-	frame := lastFrame.FindStringSubmatch(strings.Join(plainLines(a.local.Log), "\n"))
+	frame := lastFrame.FindStringSubmatch(strings.Join(errorlog.PlainLines(a.local.Log), "\n"))
 	if frame == nil {
 		return suggest.Message{}
 	}

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -9,10 +10,14 @@ import (
 	"rcd/internal/text/textfmt"
 	"rcd/model"
 	"rcd/wire"
+	"rcd/wire/errorlog"
 )
 
-// searchedBytes is how much of the end of an output is kept for its last line.
-const searchedBytes = 64 << 10
+// These limit the end of an output that is searched for its last line. A launcher's report can follow an exception.
+const (
+	searchedBytes = 64 << 10
+	searchedLines = 200
+)
 
 // outputEnd keeps the last searchedBytes that were written.
 type outputEnd []byte
@@ -23,9 +28,9 @@ func (e *outputEnd) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// LastOutput returns the last line of a job that has failed. On several hosts, it is that of the rank that has
-// failed first. It is empty for other jobs, and if the controller refuses the output or does not send its end
-// within outputWait.
+// LastOutput returns the exception or else the last line of a job that has failed. On several hosts, it is that of
+// the rank that has failed first. It is empty for other jobs, and if the controller refuses the output or does not
+// send its end within outputWait.
 func (c Cluster) LastOutput(ctx context.Context, view *wire.JobView) describe.LastOutput {
 	failed, j := model.JobFailed.String(), &view.Job
 	if j.State != failed {
@@ -40,10 +45,11 @@ func (c Cluster) LastOutput(ctx context.Context, view *wire.JobView) describe.La
 	ctx, cancel := context.WithTimeout(ctx, outputWait)
 	defer cancel()
 	var end outputEnd
-	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true, SkipRedrawn: true}); err != nil {
+	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(searchedLines), SeparateStreams: true, SkipRedrawn: true}); err != nil {
 		return describe.LastOutput{} // what has arrived may not be the end
 	}
 	line, _ := textfmt.LastLine(string(end))
+	line = cmp.Or(errorlog.Exception(j, string(end)), line)
 	if line == "" {
 		return describe.LastOutput{}
 	}

@@ -1,4 +1,4 @@
-package diagnosis
+package errorlog
 
 import (
 	"regexp"
@@ -33,13 +33,17 @@ type logPatterns struct {
 	installed                  *regexp.Regexp // an installer has succeeded
 }
 
-func anyOf(alternatives ...string) *regexp.Regexp {
+// IsCrash reports whether a line says that a signal has ended a child process.
+func IsCrash(line string) bool { return patterns().crash.MatchString(line) }
+
+// AnyOf returns a pattern that matches any of the alternatives. It panics if one is invalid.
+func AnyOf(alternatives ...string) *regexp.Regexp {
 	return regexp.MustCompile("(?:" + strings.Join(alternatives, ")|(?:") + ")")
 }
 
 var patterns = sync.OnceValue(func() logPatterns {
 	return logPatterns{
-		escape: anyOf(`\x1b\[[0-9;?]*[A-Za-z]`, `\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)`),
+		escape: AnyOf(`\x1b\[[0-9;?]*[A-Za-z]`, `\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)`),
 		prefix: regexp.MustCompile(`^(?: *\d+: )?(?:\[default\d+\]:)?` + // srun --label, torchrun --tee
 			`(?:\([\w ]+ pid=\d+[^)]*\) ?)?(?:ERROR [\d :-]+ \[\S+\] ?)?` + // Ray, vLLM
 			`(\[rank\d+\]: ?)?(?: +\| )?`), // torch.distributed, an exception group
@@ -49,19 +53,19 @@ var patterns = sync.OnceValue(func() logPatterns {
 		exception:    regexp.MustCompile(`^(\w+\.)*[A-Z]\w+(Error|Exception)(:|$)`),
 		anyException: regexp.MustCompile(`^(\w+\.)*_?[A-Z][a-z]\w*(:|$)`),
 		ignored:      regexp.MustCompile(`^(Exception ignored|Error in atexit)`),
-		consequence: anyOf(
+		consequence: AnyOf(
 			`^[\w.]*(ChildFailedError|CalledProcessError|SignalException|ProcessRaisedException|EngineDeadError)\b`,
 			`Connection (closed|reset) by peer|remote process exited|Engine (core initialization|process) failed`,
 		),
 
-		tool: anyOf(
+		tool: AnyOf(
 			`^(rc|wandb|srun|Sentry|COMET \w+):|^\[notice\]|^\++ `,
 			`^g?make(\[\d+\])?: (\*\*\* \[|Leaving)|conda\.cli\.main_run`,
 			`failed \(exitcode: (\d+|-6)\)|Sending process \d+ closing signal|\[launch\.py:\d+:\w+\]|Child process with PID`, // torchrun, DeepSpeed, Lightning
 			`^frame #\d+|^Exception raised from|^\s+\+[-+]|^\s*\[\[\{*node|^\s*\[Op:|^Hint: If you want`,
 		),
-		warning: anyOf(`\bWARN(ING)?\b|\wWarning: |^\W*[Ww]arning\b`, `^\[?W\d{3,4} |^\[W |^[\d :.-]+: W `),
-		epilogue: anyOf(
+		warning: AnyOf(`\bWARN(ING)?\b|\wWarning: |^\W*[Ww]arning\b`, `^\[?W\d{3,4} |^\[W |^[\d :.-]+: W `),
+		epilogue: AnyOf(
 			`^[\s=*_~#─-]*$|^\s+at \S|^(real|user|sys)\s+\d|\d+maxresident|pagefaults \d+swaps`,
 			`(?i)\b(exit(ed|ing)?|return(ed)?|failed|finished)( with)?( non-zero)?( exit)? ?(code|status)\b|^\W*(exit(ing)?|abort(ed|ing)?)\b[\W\d]*$|\bAborted +\(core dumped\)`,
 			`(?i)^\W*(error\W+)?(the )?(training|evaluation|job|run|script|command|\S+\.(py|sh)) (has )?failed\W*(exiting|aborting|see .*)?\W*$`,
@@ -71,7 +75,7 @@ var patterns = sync.OnceValue(func() logPatterns {
 			`^full_key: |^Ran \d+ tests? in|^FAILED \(|^\d+ (successful operations|derived errors)`,
 			`^Execution halted|^compilation terminated|^Node\.js v|^tar: (Error is not recoverable|Exiting|Child returned)`,
 		),
-		bar: anyOf(`\d%\|`, `\d ?(it/s|s/it)\b`, `━`),
+		bar: AnyOf(`\d%\|`, `\d ?(it/s|s/it)\b`, `━`),
 
 		info:     regexp.MustCompile(`\b(INFO|DEBUG)\b|^\W*[Ii]nfo\b`),
 		progress: regexp.MustCompile(`(?i)\b(epoch|step|iter(ation)?|batch|trial)\b\W{0,3}\d|\b(loss|accuracy)\b|^\W*(start(ing|ed)|training|evaluating|running)\b`),

@@ -1,4 +1,4 @@
-package diagnosis
+package errorlog
 
 import (
 	"slices"
@@ -11,8 +11,8 @@ import (
 // lineBytes limits how much of one line is searched. Errors are much shorter.
 const lineBytes = 4096
 
-// plainLines splits logs into lines without colors, keeping the last state of each redrawn line.
-func plainLines(log string) (lines []string) {
+// PlainLines splits logs into lines without colors, keeping the last state of each redrawn line.
+func PlainLines(log string) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimRight(line, " \r\n")
 		line = line[strings.LastIndexByte(line, '\r')+1:]
@@ -28,15 +28,12 @@ func isIndented(line string) bool {
 
 // entry is a line of output, or an exception.
 type entry struct {
-	lines []string   // the line; for an exception, followed by the exceptions that caused it
-	trace *traceback // nil unless the entry is an exception
+	lines   []string   // the line; for an exception, followed by the exceptions that caused it
+	trace   *traceback // nil unless the entry is an exception
+	symptom bool       // the caller of Fatal knows the line as an error
 }
 
-// hasSymptom reports whether an entry contains an error that rc may have a hint for.
-func (e entry) hasSymptom() bool {
-	line := e.lines[0]
-	return mentions(line, missingWords...) || mentions(line, readOnlyError, "permission denied") || findCardError(e.lines[:1]).exists()
-}
+func (e entry) hasSymptom() bool { return e.symptom }
 
 // showsActivity reports whether an entry proves that a program was still running: it shows progress,
 // a recovery or another error.
@@ -89,6 +86,8 @@ func (t *traceback) restates(previous *traceback) bool {
 
 // parser turns lines into entries.
 type parser struct {
+	isSymptom func(line string) bool
+
 	entries []entry
 	next    traceback  // what is known about the next traceback before its first line
 	trace   *traceback // the latest traceback
@@ -99,8 +98,8 @@ type parser struct {
 	dropping  bool   // in the indented lines below a dropped line
 }
 
-func parseEntries(lines []string) []entry {
-	var p parser
+func parseEntries(lines []string, isSymptom func(string) bool) []entry {
+	p := parser{isSymptom: isSymptom}
 	for _, line := range lines {
 		prefix := patterns().prefix.FindStringSubmatch(line)
 		if line = line[len(prefix[0]):]; strings.TrimSpace(line) != "" {
@@ -205,7 +204,7 @@ func (p *parser) isNoise(line string) bool {
 		return false
 	case texts.warning.MatchString(line):
 		return true
-	case entry{lines: []string{line}}.hasSymptom():
+	case p.isSymptom(line):
 		return false
 	case texts.bar.MatchString(line): // a bar is drawn once more when its program exits
 		return p.afterException()
@@ -223,5 +222,5 @@ func (p *parser) addText(line string) {
 			return
 		}
 	}
-	p.entries = append(p.entries, entry{lines: []string{line}})
+	p.entries = append(p.entries, entry{lines: []string{line}, symptom: p.isSymptom(line)})
 }
