@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"rcd/internal/sorted"
 	"rcd/model"
@@ -15,7 +16,7 @@ const MaxListed = 200
 // JobFilter selects jobs by exact matches. Empty fields match all jobs.
 type JobFilter struct {
 	Limit     int    // 1 to MaxListed; other values are clamped
-	Device    string // the ID of a GPU also matches its parts
+	Device    string // the ID of a GPU also matches its parts, and the name of a host its devices
 	Submitter string
 	Name      string
 	State     *model.JobState
@@ -99,8 +100,10 @@ func (v *View) lists(f *JobFilter) []list {
 	if f.State != nil {
 		lists = append(lists, numbered(&v.byState, int64(*f.State)))
 	}
-	if f.Device != "" {
+	if strings.Contains(f.Device, ":") {
 		lists = append(lists, v.historyOfGPU(f.Device))
+	} else if f.Device != "" {
+		lists = append(lists, v.historyOfHost(f.Device))
 	}
 	if f.Submitter != "" {
 		lists = append(lists, v.history(&v.bySubmitter, f.Submitter))
@@ -131,6 +134,26 @@ func (v *View) historyOfGPU(id string) list {
 			}
 		}
 	}
+	return union(lists)
+}
+
+// historyOfHost returns the list of the jobs on any device that a host has ever had.
+func (v *View) historyOfHost(host string) list {
+	var lists []list
+	x, prefix := &v.byDevice, model.DeviceID(host, "")
+	for at := x.rank(namedKey{prefix, firstOrder}); at < x.len(); {
+		key, _ := x.tree.GetAt(at)
+		if !strings.HasPrefix(key.name, prefix) {
+			break
+		}
+		lists = append(lists, v.history(x, key.name))
+		at = x.rank(namedKey{key.name, lastOrder})
+	}
+	return union(lists)
+}
+
+// union returns the list of the jobs that any of the lists contains.
+func union(lists []list) list {
 	return func(atMost uint64) (largest uint64, ok bool) {
 		for _, next := range lists {
 			if number, found := next(atMost); found {

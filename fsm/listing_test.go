@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"rcd/model"
@@ -12,10 +13,11 @@ import (
 // naiveJobs is Jobs with a scan of every row.
 func naiveJobs(v *View, f JobFilter) (rows []*model.Job) {
 	limit := min(max(f.Limit, 1), MaxListed)
+	matches := func(id string) bool { return id == f.Device || strings.HasPrefix(id, f.Device+":") }
 	v.jobs.tree.Descend(^uint64(0), func(number uint64, c any) bool {
 		j := &c.(*cell[model.Job]).row
 		if (f.Submitter == "" || j.Submitter == f.Submitter) && (f.State == nil || j.State == *f.State) &&
-			(f.Device == "" || slices.Contains(historyDevices(j), f.Device)) && (f.Before == 0 || number < f.Before) {
+			(f.Device == "" || slices.ContainsFunc(historyDevices(j), matches)) && (f.Before == 0 || number < f.Before) {
 			rows = append(rows, j)
 		}
 		return len(rows) < limit
@@ -53,7 +55,7 @@ func listEverything(t *testing.T, seed uint64, found map[model.JobState]int) (pa
 		states = append(states, &n)
 	}
 	for _, state := range states {
-		for _, device := range []string{"", "h0:g0", "h2:g1", "h9:g0"} {
+		for _, device := range []string{"", "h0:g0", "h2:g1", "h9:g0", "h1", "h"} {
 			for _, submitter := range []string{"", "ann", "bob", "nobody"} {
 				f := JobFilter{Limit: 7, Device: device, Submitter: submitter, State: state}
 				for {

@@ -24,7 +24,7 @@ type jobsCmd struct {
 	Limit     int    `short:"n" default:"20" help:"Maximum number of jobs to list."`
 	All       bool   `short:"a" help:"List all jobs that match, without a limit."`
 	Name      string `placeholder:"NAME" help:"List only jobs with this name."`
-	Device    string `placeholder:"DEV" help:"List only jobs on this device."`
+	Device    string `placeholder:"DEV" help:"List only jobs on this device or host."`
 	Hold      string `placeholder:"ID" help:"List only jobs inside this hold (GPU reservation)."`
 	Submitter string `placeholder:"NAME" help:"List only jobs from this submitter."`
 	mineFlag

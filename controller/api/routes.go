@@ -109,7 +109,7 @@ func (s *server) jobRoutes() []route {
 			query: append([]parameter{
 				{"limit", "maximum number of jobs, 1 to 200 (default 20)", 0},
 				{"pages", "join up to this many pages, 1 (the default) to 10; a response with large jobs has fewer", 0},
-				{"device", "only jobs on this device or pinned to it", ""},
+				{"device", "only jobs on this device or host, or pinned to it", ""},
 				{"submitter", "only this submitter's jobs", ""},
 				{"name", "only jobs with exactly this name", ""},
 				{"state", "only jobs in this state", ""},
