@@ -70,7 +70,7 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		_, _ = fmt.Fprintf(w, "its host belongs to group %s%s; see: rc group\n", human.Clean(d.Group), others)
 	}
 	if d.Account == string(model.AccountShared) {
-		_, _ = fmt.Fprintln(w, "its jobs share one account, and can read each other's variables and files")
+		_, _ = fmt.Fprintln(w, wire.SharedAccountNote)
 	}
 	printQuarantine(w, d)
 	if len(d.Labels) > 0 {
@@ -190,12 +190,4 @@ func DrainNote(d *wire.Drain, show func(string) string) string {
 // OutsideNote describes a device that a process without a lease uses; show is brief or whole.
 func OutsideNote(process string, show func(string) string) string {
 	return "used outside rc by " + show(process)
-}
-
-// accountText returns the warning about the account of a job, or "".
-func accountText(d *JobDescription) string {
-	if !d.SharedAccount {
-		return ""
-	}
-	return "shared: other users can read its variables and files"
 }
