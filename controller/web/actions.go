@@ -3,11 +3,13 @@ package web
 import (
 	"cmp"
 	"errors"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"rcd/client"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
@@ -23,17 +25,49 @@ const (
 	codeNotReleasable = "not_releasable"
 )
 
+// rejectedForm is the error of an action whose form is shown again.
+type rejectedForm struct {
+	error
+	status   int
+	template string
+	data     any
+}
+
+// orAgain returns an action that answers a refusal with its form, which has the input and the message.
+func orAgain(do action, template string, form func(*visit, suggest.Message) (any, error)) action {
+	return func(v *visit) (string, error) {
+		next, err := do(v)
+		refused, ok := errors.AsType[*client.APIError](err)
+		if !ok || refused.Status == http.StatusUnauthorized || refused.Status/100 != 4 {
+			return next, err
+		}
+		data, formErr := form(v, suggest.Text(messageOf(refused)).With(v.runnable(refused.Steps)...))
+		if formErr != nil {
+			return "", err
+		}
+		return "", &rejectedForm{err, refused.Status, template, data}
+	}
+}
+
 type newHoldPage struct {
-	Request  string // ID, so that a double click takes one device
-	Device   string // selected
+	Request string // ID, so that a double click takes one device
+	// The input.
+	Device, VRAM, Hours, Reason string
+	Rejection                   suggest.Message // of that input
+
 	Free     []string
 	HasParts bool   // a GPU of the cluster is divided
 	Refusal  string // why the page has no form, or ""
 }
 
-func (v *visit) newHold() (any, error) {
+func (v *visit) newHold() (any, error) { return v.holdForm(suggest.Message{}) }
+
+func (v *visit) holdForm(rejection suggest.Message) (any, error) {
 	v.title = "Hold a device"
-	p := newHoldPage{Device: v.r.URL.Query().Get("device"), Request: client.NewRequestID(), Refusal: v.whyNoHold()}
+	p := newHoldPage{
+		Request: client.NewRequestID(), Refusal: v.whyNoHold(), Rejection: rejection,
+		Device: v.r.FormValue("device"), VRAM: v.r.PostFormValue("vram"), Hours: cmp.Or(v.r.PostFormValue("hours"), "2"), Reason: v.r.PostFormValue("reason"),
+	}
 	devices, err := v.Devices(v.ctx)
 	for _, d := range devices {
 		p.HasParts = p.HasParts || d.PartOf != ""
@@ -127,6 +161,19 @@ func (v *visit) extend() (string, error) {
 		}
 		return err
 	})
+}
+
+// extendPage is the form of a job's page that extends its time limit, after a refusal.
+type extendPage struct {
+	Job       *wire.Job
+	Hours     string
+	Rejection suggest.Message
+}
+
+func (v *visit) extendForm(rejection suggest.Message) (any, error) {
+	v.title = "Extend " + v.r.PathValue("id")
+	j, err := v.Job(v.ctx, v.r.PathValue("id"))
+	return extendPage{Job: j, Hours: v.r.PostFormValue("hours"), Rejection: rejection}, err
 }
 
 // formHours returns the hours of a form, in whole seconds.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"testing"
 
@@ -134,6 +135,35 @@ func TestARepeatedHoldInAClusterWithoutGPUsIsTheSameRequest(t *testing.T) {
 	for range 2 {
 		if status, page := b.post("/holds", url.Values{"request": {"one"}, "hours": {"1"}}); status != http.StatusSeeOther || len(accepted) != 1 {
 			t.Errorf("status %d after the requests %v, want the page of one hold\n%s", status, accepted, page)
+		}
+	}
+}
+
+func TestARefusedFormReturnsWithItsInputAndTheMessage(t *testing.T) {
+	b := open(t, &fakeAPI{bodies: lab(1, 1, 1), change: func(*http.Request) string { return "limit_exceeded" }}, false)
+	for _, tt := range []struct {
+		action  string
+		form    url.Values
+		message string
+	}{
+		{"/holds", url.Values{"hours": {"3"}, "vram": {"lots"}, "reason": {"profiling"}}, "such as 10G"},
+		{"/holds", url.Values{"hours": {"99999"}, "reason": {"profiling"}}, "number of hours"},
+		{"/holds", url.Values{"hours": {"3"}, "device": {"box0:gpu0"}}, "the change is refused"},
+		{"/jobs/j-1/extend", url.Values{"hours": {"30"}, "limit": {"7200"}}, "the change is refused"},
+	} {
+		status, page := b.post(tt.action, tt.form)
+		wants := []string{tt.message, `action="` + tt.action + `"`}
+		for name, values := range tt.form {
+			if name == "device" {
+				wants = append(wants, "selected>"+values[0])
+			} else {
+				wants = append(wants, `value="`+values[0]+`"`)
+			}
+		}
+		for _, want := range wants {
+			if status/100 != 4 || !strings.Contains(page, want) {
+				t.Errorf("%s with %v: status %d, want a refusal with %q", tt.action, tt.form, status, want)
+			}
 		}
 	}
 }

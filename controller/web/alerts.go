@@ -19,10 +19,25 @@ type alert struct {
 	Detail       []alertLine
 	Command      string // the recommended step
 	Alternatives []wire.Alternative
+	NeedsAdmin   bool // commands are omitted, because the person cannot run them
 	Since        *time.Time
 	Serious      bool
 	Clear        string // ID of the device that the person can return to service, or ""
 	Link         string // a page that shows more
+}
+
+// keepCommands removes the commands for which mayRun returns false.
+func (a *alert) keepCommands(mayRun func(command string) bool) {
+	omits := func(command string) bool {
+		omitted := command != "" && !mayRun(command)
+		a.NeedsAdmin = a.NeedsAdmin || omitted
+		return omitted
+	}
+	if omits(a.Command) {
+		a.Command = ""
+	}
+	a.Detail = slices.DeleteFunc(a.Detail, func(line alertLine) bool { return line.IsCommand && omits(line.Text) })
+	a.Alternatives = slices.DeleteFunc(slices.Clone(a.Alternatives), func(other wire.Alternative) bool { return omits(other.Command) })
 }
 
 // alertLine is a line of a message.
@@ -73,6 +88,7 @@ func (v *visit) alerts(s *wire.Status) []alert {
 		}
 		seen[key] = true
 		a.Detail = detailOf(a.Title, p.Message)
+		a.keepCommands(v.mayRun)
 		needsClearing := len(p.Devices) == 1 && !p.ReturnsByItself && p.Code != wire.ProblemUsedOutside
 		if needsClearing && v.admin() && !v.stale && s.Health != wire.Unavailable {
 			a.Clear = p.Devices[0]

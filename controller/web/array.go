@@ -6,10 +6,8 @@ import (
 	"errors"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"rcd/client"
@@ -23,18 +21,18 @@ const (
 	lastLinesTimeout = 3 * time.Second
 )
 
-var arrayID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^a-[0-9]+$`) })
-
 // arrayPage shows an array with one page of its members.
 type arrayPage struct {
 	*wire.ArrayMembers
 	Result  wire.ArrayState // the filter, or ""
-	Mine    bool            // the person may stop it
+	NoStop  string          // why the person cannot stop it, or ""
 	Waiting *wire.JobView   // the first queued member
 	Deleted bool            // the history no longer has all members
 	// HasResults: the person owns the array, and its jobs can have results.
 	HasResults bool
 	Again      repeat // for the failed members
+	// MissingLog is the log of the first member whose last line is missing, or nil.
+	MissingLog *outputPanel
 	pageLinks
 
 	Columns    []column
@@ -57,8 +55,11 @@ func (v *visit) array() (any, error) {
 		return nil, err
 	}
 	a := &p.Array
-	v.title, p.Mine = a.ID, v.mine(&wire.Job{Submitter: a.Submitter}) && !v.stale
-	owner := v.owns(&wire.Job{Submitter: a.Submitter})
+	v.title, p.NoStop = a.ID, v.whyNoStop(&wire.Job{Submitter: a.Submitter})
+	if i := slices.IndexFunc(p.Members, func(m wire.ArrayMember) bool { return m.LastLineMissing }); i >= 0 {
+		p.MissingLog = new(v.accessToLog(p.Members[i].JobID))
+	}
+	owner := v.ownsBy(&wire.Job{Submitter: a.Submitter}, p.MissingLog)
 	p.HasResults = owner && slices.ContainsFunc(p.Members, hasWork)
 	if owner && a.Failed > 0 {
 		p.Again = v.repeatOfFailed(a)
@@ -70,6 +71,11 @@ func (v *visit) array() (any, error) {
 		}
 	}
 	return p, nil
+}
+
+// accessToLog returns a panel without lines that says whether the log of a started job is private.
+func (v *visit) accessToLog(id string) outputPanel {
+	return v.output(outputPanel{Job: &wire.Job{ID: id, StartedAt: new(v.now())}}, 0)
 }
 
 func hasWork(m wire.ArrayMember) bool { return m.Work != nil && len(m.Work.Hosts) > 0 }

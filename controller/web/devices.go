@@ -95,7 +95,7 @@ func (v *visit) devices() (any, error) {
 // whyNoHold returns why the person cannot hold a device now, or "".
 func (v *visit) whyNoHold() string {
 	switch {
-	case !v.admin() && v.me.Role != model.RoleClient.String():
+	case v.readOnly():
 		return "A token with the " + v.me.Role + " role cannot hold devices. Ask an administrator for a token with the client role."
 	case v.name == "":
 		return "Your token has no name, so a hold would have no owner. Ask an administrator for a token with your name."
@@ -211,6 +211,16 @@ type hostPage struct {
 	Plan    *wire.DrainPlan // nil unless the host is being drained
 	Lanes   template.HTML
 	Admin   bool
+}
+
+// Account returns model.AccountShared if that is the policy of one of the host's devices, or else "".
+func (p hostPage) Account() string {
+	for _, d := range p.Devices {
+		if kind := labelValues(d.Device.Labels)[model.AccountLabel]; kind == string(model.AccountShared) {
+			return kind
+		}
+	}
+	return ""
 }
 
 func (v *visit) host() (any, error) {

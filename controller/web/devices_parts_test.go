@@ -93,3 +93,24 @@ func TestPartsAreOrderedInThePlaceOfTheirGPU(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestEachPageShowsTheLimitOfAPartAndAJobItsNeighbors(t *testing.T) {
+	labels := []wire.Label{{Key: "vram", Value: "19G"}, {Key: model.WholeVRAMLabel, Value: "81920M"}, {Key: model.PartLabel, Value: "true"}}
+	part := func(gpu, name, job, holder string) wire.DeviceView {
+		name = gpu + "-" + name
+		return wire.DeviceView{Device: wire.Device{ID: "box0:" + name, Host: "box0", Name: name, Labels: labels}, PartOf: "box0:" + gpu, JobID: job, Holder: holder}
+	}
+	bodies := lab(1, 1, 1)
+	devices := []wire.DeviceView{part("gpu1", "1of4", "j-1", "ann"), part("gpu1", "2of4", "j-7", "bob"), part("gpu1", "3of4", "", ""), part("gpu10", "1of4", "j-8", "cat")}
+	bodies["/v1/devices"] = devices
+	bodies["/v1/devices/box0:gpu1-3of4/describe"] = wire.Describe{DeviceView: devices[2], Labels: labels}
+	view := bodies["/v1/jobs/j-1"].(wire.JobView)
+	view.Job.DeviceID, view.Job.Cards = "box0:gpu1-1of4", []wire.Card{{Count: 1, MemoryGiB: 19, Part: true}}
+	bodies["/v1/jobs/j-1"] = view
+	limit := []string{"19.4 GiB", "!19.0 GiB"}
+	open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{
+		"/jobs/j-1": {"It shares the GPU box0:gpu1 with bob's j-7, and is killed above 19.4 GiB of GPU memory."},
+		"/jobs/j-2": {"!shares"},
+		"/devices":  limit, "/devices/box0:gpu1-3of4": limit,
+	})
+}

@@ -1,14 +1,18 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"html/template"
 	"net/http"
 	"net/url"
+	"path"
 	"time"
 
 	"rcd/client"
 	"rcd/controller/turns"
+	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
 
@@ -33,12 +37,16 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 		}
 		d.render(w, r, http.StatusUnauthorized, "sign-in.html", frame{Title: "Sign in", Section: section(r.URL.Path), Data: form})
 		return
+	case errors.Is(err, errNoPage) && d.takesForm(r):
+		http.Redirect(w, r, pageOfForm(r.URL), http.StatusSeeOther)
+		return
 	case errors.Is(err, errNoPage):
 		status, p = http.StatusNotFound, problem{Title: "No such page", Text: "There is nothing at this address.", Back: "/"}
 	case isRefusal:
 		if status = refused.Status; status == http.StatusNotFound {
-			p.Title = "Not found"
+			p.Title, p.Jobs = "Not found", jobsOfSubject(r)
 		}
+		p.Steps = d.runnable(r, refused.Steps)
 	case isOutage && outage.Replaying():
 		status, p.Title = http.StatusServiceUnavailable, "A controller is replaying its log"
 		p.Text = "Running jobs continue. Try again later, or run rc status to see the progress."
@@ -67,6 +75,48 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 	d.render(w, r, status, "error.html", frame{Title: p.Title, Section: section(r.URL.Path), Data: p})
 }
 
+// runnable is visit.runnable for a request whose visit has ended.
+func (d *dashboard) runnable(r *http.Request, steps []suggest.Step) []suggest.Step {
+	if len(steps) == 0 {
+		return nil
+	}
+	v, err := d.visitOf(r.Context(), r, false)
+	if err != nil {
+		return nil
+	}
+	defer v.Close()
+	return v.runnable(steps)
+}
+
+// takesForm reports whether a form posts to the address of a request. After an error, that address stays
+// in the browser, so people open it again.
+func (d *dashboard) takesForm(r *http.Request) bool {
+	post := r.Clone(r.Context())
+	post.Method = http.MethodPost
+	_, pattern := d.mux.Handler(post)
+	return pattern != ""
+}
+
+// pageOfForm returns the path of the page whose form posts to an address.
+func pageOfForm(action *url.URL) string {
+	if action.Path == "/holds" {
+		return "/holds/new"
+	}
+	return path.Dir(action.EscapedPath())
+}
+
+// jobsOfSubject returns the address of the jobs of the host, device or service that a request is about,
+// or "". Jobs outlive these, and still link to them.
+func jobsOfSubject(r *http.Request) template.URL {
+	switch r.Pattern {
+	case "GET /hosts/{name}", "GET /devices/{id}":
+		return template.URL("/jobs?device=" + url.QueryEscape(cmp.Or(r.PathValue("name"), r.PathValue("id"))))
+	case "GET /services/{name}":
+		return namedLink(r.PathValue("name"))
+	}
+	return ""
+}
+
 // whyNoLeader returns a controller's own explanation. One that has restarted without a quorum has no
 // state to show, but names the missing controllers.
 func whyNoLeader(outage *client.OutageError) string {
@@ -78,10 +128,10 @@ func whyNoLeader(outage *client.OutageError) string {
 	return "A quorum of the controllers must be running and connected"
 }
 
-// messageOf returns the text of an error for a page. Unlike client.Why, it leaves out the code of a refusal.
+// messageOf returns the text of an error for a page. Unlike client.Why, it leaves out the code and the steps of a refusal.
 func messageOf(err error) string {
 	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Message != "" {
-		return refused.Message
+		return suggest.Detach(refused.Message, refused.Steps).Text
 	}
 	return client.Why(err)
 }
@@ -89,7 +139,9 @@ func messageOf(err error) string {
 // problem is the data of the page that reports an error.
 type problem struct {
 	Title, Text, Back string
-	At                time.Time // zero if the page updates itself, or cannot be reloaded
+	Steps             []suggest.Step
+	Jobs              template.URL // see jobsOfSubject
+	At                time.Time    // zero if the page updates itself, or cannot be reloaded
 }
 
 // backOf returns the path of the page from which a request came.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -20,7 +21,8 @@ type jobPage struct {
 	whatHappened
 	Hold    bool
 	Active  bool
-	Mine    bool // the person may stop it
+	NoStop  string     // why the person cannot stop it, or ""
+	Shared  *sharedGPU // nil unless it has a part of a GPU
 	Left    *time.Time
 	Done    int64 // part of the time limit that has passed, in percent
 	Env     []string
@@ -39,11 +41,13 @@ type jobPage struct {
 // outputPanel shows the output of a job on one host.
 type outputPanel struct {
 	Job     *wire.Job
-	Suffix  string        // of the IDs of its elements; "" for rank 0, and for a single panel
-	Lines   template.HTML // the last ones
-	Cut     bool          // there are earlier ones
-	Missing string        // why there are none
-	Closed  bool          // there will be none for this person
+	Suffix  string         // of the IDs of its elements; "" for rank 0, and for a single panel
+	Lines   template.HTML  // the last ones
+	Cut     bool           // there are earlier ones
+	Missing string         // why there are none
+	Steps   []suggest.Step // that follow from Missing
+	Closed  bool           // there are none to wait for
+	Private bool           // it is closed because the person may not read them
 	// Unreachable is true while new lines cannot arrive, because the leader or the host is missing.
 	Unreachable bool
 }
@@ -83,9 +87,9 @@ func failedByItself(rank wire.Job) bool {
 	return rank.State == model.JobFailed.String() && !rank.AfterOtherRank
 }
 
-// advice returns with which other options a job would start sooner, if it waits for devices.
+// advice returns with which other options a job would start sooner, if it waits for devices and is the person's.
 func (v *visit) advice(j *wire.Job) []string {
-	if v.stale || j.State != model.JobQueued.String() || len(j.Gates) > 0 {
+	if v.stale || !(v.mine(j) || v.owns(j)) || j.State != model.JobQueued.String() || len(j.Gates) > 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(v.ctx, adviceTimeout)
@@ -108,7 +112,7 @@ func (v *visit) job() (any, error) {
 	}
 	j := &view.Job
 	v.title = strings.TrimSpace(j.ID + " " + j.Name)
-	p := jobPage{JobView: view, Hold: j.Kind == "hold", Active: !client.Terminal(j), Mine: v.mine(j) && !v.stale, Env: j.EnvNames}
+	p := jobPage{JobView: view, Hold: j.Kind == "hold", Active: !client.Terminal(j), NoStop: v.whyNoStop(j), Env: j.EnvNames}
 	for name := range j.Env {
 		p.Env = append(p.Env, name)
 	}
@@ -117,10 +121,10 @@ func (v *visit) job() (any, error) {
 		p.Left, p.Done = &end, percent(int64(v.now().Sub(*j.StartedAt)), int64(end.Sub(*j.StartedAt)))
 	}
 	p.Outputs, p.MoreOutputs = outputPanels(view)
-	p.Owner, p.HasResults = v.owns(j), hasResults(j) || hasOutputVolume(j)
+	p.HasResults = hasResults(j) || hasOutputVolume(j)
 	_ = inParallel( // the page is useful without them
 		func() error {
-			p.Advice, p.ResumesFailed = v.advice(j), v.resumesFailed(j)
+			p.Advice, p.ResumesFailed, p.Shared = v.advice(j), v.resumesFailed(j), v.sharedGPUOf(j)
 			return nil
 		},
 		func() error {
@@ -158,6 +162,7 @@ func (v *visit) job() (any, error) {
 			return nil
 		},
 	)
+	p.Owner = v.ownsBy(j, &p.Outputs[0])
 	if p.Owner {
 		p.Again = v.repeatOf(view) // needs the size of the results
 	}

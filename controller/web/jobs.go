@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"html/template"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"rcd/client"
 	"rcd/internal/text/textfmt"
@@ -109,8 +107,9 @@ func (v *visit) listJobs(ctx context.Context, o client.JobsOptions) (rows []jobR
 func (v *visit) jobs() (any, error) {
 	v.title = "Jobs"
 	q := v.r.URL.Query()
+	filter := func(name string) string { return strings.TrimSpace(q.Get(name)) }
 	p := jobsPage{
-		State: q.Get("state"), Submitter: q.Get("submitter"), Device: q.Get("device"), Name: strings.TrimSpace(q.Get("name")), Text: strings.TrimSpace(q.Get("q")),
+		State: filter("state"), Submitter: filter("submitter"), Device: filter("device"), Name: filter("name"), Text: filter("q"),
 		States: []string{"queued", "running", "succeeded", "failed", "killed", "lost"},
 	}
 	o := client.JobsOptions{Limit: jobsOnPage, State: p.State, Submitter: p.Submitter, Device: p.Device, Name: p.Name, Cursor: q.Get("cursor")}
@@ -166,8 +165,6 @@ func (v *visit) findText(text string, o client.JobsOptions) (rows []jobRow, next
 	return v.joinRanks(v.ctx, rows, o.State), o.Cursor, nil
 }
 
-var jobID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(j-)?[0-9]+$`) })
-
 // search shows the page of the job, device, host or user with exactly this name, or the jobs that contain
 // the text.
 func (v *visit) search() (any, error) {
@@ -175,11 +172,11 @@ func (v *visit) search() (any, error) {
 	if text == "" {
 		return nil, redirect("/jobs")
 	}
-	if arrayID().MatchString(text) {
+	if v.isArray(text) {
 		return nil, redirect(pathOf("arrays", text))
 	}
-	if jobID().MatchString(text) {
-		return nil, redirect(pathOf("jobs", "j-"+strings.TrimPrefix(text, "j-")))
+	if v.isJob(text) {
+		return nil, redirect(pathOf("jobs", text))
 	}
 	hosts, err := v.Hosts(v.ctx)
 	if err != nil {
@@ -202,7 +199,25 @@ func (v *visit) search() (any, error) {
 	if jobs, err := v.Jobs(v.ctx, client.JobsOptions{Limit: 1, Name: text}); err != nil || len(jobs) > 0 {
 		return nil, cmp.Or(err, error(redirect(namedLink(text))))
 	}
+	if id := "j-" + text; v.isJob(id) { // after the names, because a large cluster has a job with almost any number
+		return nil, redirect(pathOf("jobs", id))
+	}
 	return nil, redirect("/jobs?q=" + template.URLQueryEscaper(text))
+}
+
+// isJob reports whether a text is the complete ID of a job in the history.
+func (v *visit) isJob(text string) bool {
+	_, isID := model.ParseJobID(text)
+	return isID && v.jobIs(text, func(j *wire.Job) bool { return j.ID == text })
+}
+
+// isArray reports whether a text is the ID of an array in the history.
+func (v *visit) isArray(text string) bool {
+	if _, isID := model.ParseArrayID(text); !isID {
+		return false
+	}
+	_, err := v.ArrayMembers(v.ctx, text, client.MembersOptions{Limit: 1})
+	return err == nil
 }
 
 // requested describes the devices for which a job waits.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/internal/text/textfmt"
+	"rcd/internal/text/typed"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -94,16 +95,22 @@ type deviceLine struct {
 // hardware is the kind of a device, from its labels. What they lack is "".
 type hardware struct {
 	Model, Memory string
-	Part          bool // of a divided GPU; Memory is that of the part
+	Part          bool // of a divided GPU; Memory is the limit of the part
 }
 
-func hardwareOf(labels []wire.Label) hardware {
+// labelValues returns the value of each label by its key.
+func labelValues(labels []wire.Label) map[string]string {
 	values := map[string]string{}
 	for _, l := range labels {
 		if _, known := values[l.Key]; !known || l.Source == "detected" { // as in selectors
 			values[l.Key] = l.Value
 		}
 	}
+	return values
+}
+
+func hardwareOf(d *wire.Device) hardware {
+	values := labelValues(d.Labels)
 	h := hardware{Model: strings.TrimSpace(cmp.Or(values["model"], values["gpu"]) + " " + values["profile"]), Memory: values["vram"]}
 	_, h.Part = values[model.PartLabel]
 	for unit, shift := range map[string]int{"M": 20, "G": 30} {
@@ -112,6 +119,10 @@ func hardwareOf(labels []wire.Label) hardware {
 				h.Memory = wire.MemoryText(n << shift)
 			}
 		}
+	}
+	if whole, err := typed.Size(values[model.WholeVRAMLabel]); h.Part && err == nil && whole > 0 {
+		_, parts := model.GPUOf(d.ID)
+		h.Memory = wire.MemoryText(model.PartBytes(uint64(whole), parts)) // the label vram is rounded down
 	}
 	return h
 }
@@ -179,7 +190,7 @@ func (a activity) groupsOf(devices []wire.DeviceView, now time.Time) (groups []d
 			groups = append(groups, g)
 		}
 		g := &groups[len(groups)-1]
-		g.Devices = append(g.Devices, deviceLine{d.Device.ID, d.Device.Name, hardwareOf(d.Device.Labels), a.uses[d.Device.ID]})
+		g.Devices = append(g.Devices, deviceLine{d.Device.ID, d.Device.Name, hardwareOf(&d.Device), a.uses[d.Device.ID]})
 	}
 	return groups
 }
@@ -201,7 +212,7 @@ func inventory(devices []wire.DeviceView) (text string, uniform bool) {
 	var kinds []hardware
 	count := map[hardware]int{}
 	for _, d := range devices {
-		h := hardwareOf(d.Device.Labels)
+		h := hardwareOf(&d.Device)
 		if count[h]++; count[h] == 1 {
 			kinds = append(kinds, h)
 		}

@@ -13,6 +13,7 @@ import (
 	terminal "github.com/buildkite/terminal-to-html/v3"
 
 	"rcd/client"
+	"rcd/internal/text/suggest"
 	"rcd/internal/text/textfile"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
@@ -129,8 +130,8 @@ func (v *visit) tail(j *wire.Job) (template.HTML, string) {
 // output returns a panel with the last lines of its job, or with why there are none.
 func (v *visit) output(p outputPanel, lines int) outputPanel {
 	j := p.Job
-	if j.StartedAt == nil {
-		p.Missing, p.Closed = "The job has not started.", client.Terminal(j) && !p.Started()
+	if !p.Started() {
+		p.Missing, p.Closed = "The job has not started.", client.Terminal(j)
 		return p
 	}
 	ctx, cancel := context.WithTimeout(v.ctx, tailTimeout)
@@ -144,10 +145,12 @@ func (v *visit) output(p outputPanel, lines int) outputPanel {
 	case isRefusal && refused.Code == wire.CodeLogsNotStored:
 		p.Missing, p.Closed = "The job is attached to a terminal or a pipe, so its output is not stored.", true
 		if v.owns(j) && !client.Terminal(j) {
-			p.Missing += " To see it: rc attach " + j.ID
+			p.Steps = []suggest.Step{suggest.RC("To see it", "attach", j.ID)}
 		}
 	case isRefusal:
-		p.Missing, p.Closed = refused.Message, refused.Code == codeNotOwner
+		p.Missing, p.Steps = messageOf(refused), v.runnable(refused.Steps)
+		p.Private = refused.Code == codeNotOwner
+		p.Closed = p.Private
 	default:
 		if p.Lines, p.Cut = s.html(), s.cut; p.Lines == "" && err != nil {
 			p.Missing = "The host is not responding, so the output is not available right now."
@@ -201,7 +204,9 @@ func (v *visit) liveOutput(out socket) {
 			err = out.send(message{Event: "output", Data: part})
 		}
 		if last != nil {
-			if err == nil && !errors.Is(last.err, client.ErrUnreachable) { // after an outage, the browser reconnects
+			// Without an end, the browser reconnects. Access can return before the page has removed its panel.
+			mayPass := errors.Is(last.err, client.ErrUnreachable) || hasCode(last.err, codeNotOwner)
+			if err == nil && !mayPass {
 				_ = out.send(message{Event: "end", Data: endText(last.end, last.err)})
 			}
 			return

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"html/template"
 	"slices"
 	"time"
@@ -36,6 +37,7 @@ type overviewPage struct {
 	Events     []happening
 	Longest    *time.Time // when the longest-waiting ordinary job was queued
 	MayHold    bool
+	MayRun     bool
 	Free       int // devices, without parts of GPUs
 	// Start is when a job of this person for one GPU would start, if none is free; nil: not known.
 	Start     *time.Time
@@ -51,6 +53,7 @@ func (p overviewPage) AllAlerts() int { return len(p.Alerts) + p.MoreAlerts }
 
 // happening is a line in the list of recent events.
 type happening struct {
+	Key  string // identifies the line in each update of a page
 	At   time.Time
 	Who  string
 	Text string
@@ -99,7 +102,7 @@ func (v *visit) overview() (any, error) {
 		}
 	}
 	limitArrays(p.Queue)
-	p.MayHold = v.mayHold()
+	p.MayHold, p.MayRun = v.mayHold(), v.mayRun("rc run")
 	alerts := append(v.alerts(p.Status), idleAlerts(timeline)...)
 	p.Alerts, p.MoreAlerts = alerts[:min(len(alerts), alertsShown)], max(len(alerts)-alertsShown, 0)
 	for _, problem := range p.Status.Problems {
@@ -191,7 +194,7 @@ func recent(s *wire.Status, t *wire.Timeline, alerted ...string) (last []happeni
 		if c.Code == wire.ChangeQuarantined && slices.Contains(alerted, c.Device) {
 			text = cmp.Or(c.Headline, text)
 		}
-		add(happening{At: c.At, Text: text})
+		add(happening{Key: fmt.Sprint(c.At.UnixMilli(), " ", c.Code, " ", c.Device), At: c.At, Text: text})
 	}
 	type run struct {
 		job     string
@@ -205,11 +208,12 @@ func recent(s *wire.Status, t *wire.Timeline, alerted ...string) (last []happeni
 			}
 			seen[run{p.JobID, p.Attempt}] = true
 			h := happening{At: p.Start, Who: textfmt.Chars(p.Submitter, maxName), Text: "started", Job: p.JobID, Array: p.Array, Name: textfmt.Chars(cmp.Or(p.Reason, p.Name), maxReason)}
-			h.Noun = nounOf(&p)
+			h.Noun, h.Key = nounOf(&p), fmt.Sprint(p.JobID, " ", p.Attempt)
 			add(h)
 			endPassed := p.End != nil && p.End.Before(t.Now)
 			if p.State != "" || endPassed { // an attempt after which the job was requeued has no state
 				h.At, h.Text, h.Result, h.Failed = timeOf(p.End), "", cmp.Or(p.Message, p.StateWord(), "ended"), stateClass(p.State) == "bad"
+				h.Key += " end"
 				h.endOfRank = p.Hosts > 1 && p.State != ""
 				add(h)
 			}

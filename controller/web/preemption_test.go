@@ -60,12 +60,12 @@ func TestPagesLinkAFailedJobItsHoldAndTheRepetition(t *testing.T) {
 	bodies := lab(1, 1, 1)
 	for _, job := range []wire.Job{
 		{ID: "j-3", State: "failed", KeepSeconds: 900, KeptBy: "j-4"},
-		{ID: "j-4", State: "running", Kind: "hold", HeldAfter: "j-3", EndBy: at(time.Hour)},
+		{ID: "j-4", State: "running", Kind: "hold", Submitter: "ann", HeldAfter: "j-3", EndBy: at(time.Hour)},
 		{ID: "j-5", State: "running", KeepSeconds: 900, TakesOver: "j-4"},
 		{ID: "j-6", State: "failed", KeepSeconds: 900, NotKept: "its host is drained"},
-		{ID: "j-7", State: "running", Kind: "hold", HeldAfter: "j-3", HeldFor: "llm"},
+		{ID: "j-7", State: "running", Kind: "hold", Submitter: "ann", HeldAfter: "j-3", HeldFor: "llm"},
 		{ID: "j-8", State: "failed", Results: []string{"out"}, Work: &wire.Work{Hosts: []string{"box"}}, KeptBy: "j-9"},
-		{ID: "j-9", State: "running", Kind: "hold", HeldAfter: "j-8"},
+		{ID: "j-9", State: "running", Kind: "hold", Submitter: "ann", HeldAfter: "j-8"},
 	} {
 		bodies["/v1/jobs/"+job.ID] = wire.JobView{Job: job}
 	}

@@ -76,7 +76,7 @@ func (d *dashboard) load(r *http.Request, read func(*visit) (any, error), stale 
 	if err != nil {
 		return nil, frame{}, err
 	}
-	f := frame{Person: v.name, Role: v.me.Role, SignOut: d.SignIn, Section: section(r.URL.Path), Query: r.URL.Query().Get("q")}
+	f := d.frameOf(v)
 	switch err = v.admit(pageBytes); {
 	case err != nil:
 	case stale:
@@ -91,6 +91,11 @@ func (d *dashboard) load(r *http.Request, read func(*visit) (any, error), stale 
 	}
 	f.Title = v.title
 	return v, f, nil
+}
+
+// frameOf returns the frame of a visit, without a title and data.
+func (d *dashboard) frameOf(v *visit) frame {
+	return frame{Person: v.name, Role: v.me.Role, SignOut: d.SignIn, Section: section(v.r.URL.Path), Query: v.r.URL.Query().Get("q")}
 }
 
 // whileLed calls read, but fails with errLeaderless as soon as it is known that there is no leader.

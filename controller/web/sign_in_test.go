@@ -39,3 +39,13 @@ func TestATokenIsAcceptedAsItIsPasted(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAddressOfAFormLeadsToItsPage(t *testing.T) {
+	b := open(t, &fakeAPI{bodies: lab(1, 1, 1)}, true)
+	b.shows("/sign-in", 401, `name="token"`)
+	if status, page := b.post("/sign-in", url.Values{"token": {token}, "next": {"/sign-in"}}); status != 200 {
+		t.Errorf("after the sign-in: status %d\n%s", status, page)
+	}
+	b.reads(map[string][]string{"/sign-in": {"Recent activity"}, "/sign-out": {"Recent activity"}, "/holds": {"Hold it"}, "/jobs/j-1/extend": {"train.py"}})
+	b.shows("/jobs/j-1/nothing", 404)
+}

@@ -6,6 +6,7 @@ import (
 	"html/template"
 
 	"rcd/client"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -66,6 +67,7 @@ type usagePage struct {
 	Since   string
 	Choices []string
 	Chart   template.HTML
+	Hosts   map[string]bool // those that have a page, unlike retired ones
 }
 
 func (v *visit) usage() (any, error) {
@@ -77,7 +79,15 @@ func (v *visit) usage() (any, error) {
 		return nil, err
 	}
 	p.Usage, p.Chart = usage, days(usage)
-	return p, nil
+	if usage.By != model.UsageByHost.String() {
+		return p, nil
+	}
+	hosts, err := v.Hosts(v.ctx)
+	p.Hosts = map[string]bool{}
+	for _, h := range hosts {
+		p.Hosts[h.Name] = true
+	}
+	return p, err
 }
 
 // unusedSeconds returns the time in which the devices of a host had no job.

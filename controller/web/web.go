@@ -102,12 +102,12 @@ func (d *dashboard) routes() map[string]http.HandlerFunc {
 
 		"/jobs/{id}/kill":      (*visit).kill,
 		"/jobs/{id}/release":   (*visit).release,
-		"/jobs/{id}/extend":    (*visit).extend,
+		"/jobs/{id}/extend":    orAgain((*visit).extend, "extend.html", (*visit).extendForm),
 		"/arrays/{id}/kill":    (*visit).killArray,
 		"/devices/{id}/clear":  (*visit).clear,
 		"/hosts/{name}/drain":  (*visit).drain,
 		"/hosts/{name}/return": (*visit).undrain,
-		"/holds":               (*visit).hold,
+		"/holds":               orAgain((*visit).hold, "hold.html", (*visit).holdForm),
 	} {
 		all["POST "+at] = d.act(act)
 	}
@@ -236,6 +236,12 @@ func (d *dashboard) act(do action) http.HandlerFunc {
 				http.Redirect(w, r, next, http.StatusSeeOther)
 				return
 			}
+			if form, ok := errors.AsType[*rejectedForm](err); ok {
+				f := d.frameOf(v)
+				f.Title, f.Data = v.title, form.data
+				d.render(w, r, form.status, form.template, f)
+				return
+			}
 		}
 		d.fail(w, r, err)
 	}
@@ -256,12 +262,4 @@ func (d *dashboard) download(w http.ResponseWriter, r *http.Request) {
 		w.Header().Del("Content-Disposition")
 		d.fail(w, r, err)
 	}
-}
-
-// admin reports whether the person may change everything.
-func (v *visit) admin() bool { return v.me.Role == model.RoleAdmin.String() }
-
-// mine reports whether the person may change a job.
-func (v *visit) mine(j *wire.Job) bool {
-	return v.admin() || v.me.Role == model.RoleClient.String() && v.name != "" && v.name == j.Submitter
 }

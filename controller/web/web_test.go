@@ -241,9 +241,19 @@ func TestEveryPageShowsItsDataAndEscapesIt(t *testing.T) {
 }
 
 func TestSearchFindsThePageOfAName(t *testing.T) {
-	b := open(t, &fakeAPI{bodies: lab(1, 1, 1)}, false)
+	bodies := lab(1, 1, 1)
+	bodies["/v1/jobs"] = func(q url.Values) any {
+		if q.Get("submitter") == "ann/ci" || slices.Contains([]string{"2", "2024", "j-1", "a-7"}, q.Get("name")) {
+			return wire.JobList{Jobs: []wire.Job{{ID: "j-1"}}}
+		}
+		return wire.JobList{}
+	}
+	b := open(t, &fakeAPI{bodies: bodies}, false)
 	b.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	for query, want := range map[string]string{"j-1": "/jobs/j-1", "1": "/jobs/j-1", "box0": "/hosts/box0", "box0:gpu0": "/devices/box0:gpu0", "": "/jobs", "ann/ci": "/users/ann%2Fci"} {
+	for query, want := range map[string]string{
+		"j-1": "/jobs/j-1", "1": "/jobs/j-1", "box0": "/hosts/box0", "box0:gpu0": "/devices/box0:gpu0", "": "/jobs", "ann/ci": "/users/ann%2Fci",
+		"2024": "/jobs?name=2024", "2": "/jobs?name=2", "a-7": "/jobs?name=a-7", "4096": "/jobs?q=4096",
+	} {
 		resp, err := b.http.Get(b.url + "/search?q=" + url.QueryEscape(query))
 		if err != nil {
 			t.Fatal(err)

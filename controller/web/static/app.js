@@ -45,4 +45,3 @@ for (const event of ["click", "focusin"]) {
 
 showTimes(document);
 setInterval(() => document.hidden || showAges(), 1000);
-if (document.querySelector("[data-output]")) import("/static/output.js");

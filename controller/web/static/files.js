@@ -1,10 +1,12 @@
 // Shows the results on the page of a job or an array. A request can start copies on a host, so there is one for each
 // click and each step in the history. A job also has one when its page is first seen, and one when its state changes.
 // There is no timer.
+import { patchChildren } from "/static/patch.js";
 import { exactTime, showTimes } from "/static/times.js";
 
 const panel = document.getElementById("files");
 let listed, request; // listed is the address of the panel and the state of the job at the last request
+let shown, postponed; // the address of the panel's contents, and their newer copy while a selection holds a part back
 
 // The address of the page says what the panel shows: ?files=j-3&files.path=a stands for /jobs/j-3/results?path=a.
 // Parameters stay encoded, because a file's name need not be UTF-8.
@@ -29,7 +31,12 @@ function chosenResults() {
   return `${id[0] === "j" ? `/jobs/${id}/results` : `/arrays/${id}/pictures`}?${query.join("&")}`;
 }
 
-/** Replaces the contents of the panel with those of a page of results. */
+/** Makes the panel match a newer copy, except for a preview with selected text. */
+function update(fresh) {
+  postponed = patchChildren(panel, fresh.cloneNode(true)) ? null : fresh;
+}
+
+/** Shows a page of results in the panel. */
 async function show(next) {
   const { signal } = (request = new AbortController());
   panel.hidden = false;
@@ -53,8 +60,10 @@ async function show(next) {
   }
   const hadFocus = panel.contains(document.activeElement);
   showTimes(fresh);
-  panel.replaceChildren(...fresh.childNodes);
-  if (hadFocus) panel.querySelector(".button").focus();
+  if (next !== shown) panel.replaceChildren();
+  shown = next;
+  update(fresh);
+  if (hadFocus && !panel.contains(document.activeElement)) panel.querySelector(".button").focus();
 }
 
 /** Makes the panel follow the address of the page and the state of its job. */
@@ -77,6 +86,7 @@ document.addEventListener("click", (e) => {
   listed = undefined; // so that Refresh lists again
   showIfChanged();
 });
+document.addEventListener("selectionchange", () => postponed && update(postponed));
 document.addEventListener("refreshed", showIfChanged);
 document.addEventListener("visibilitychange", showIfChanged);
 addEventListener("popstate", showIfChanged);

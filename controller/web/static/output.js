@@ -11,10 +11,11 @@ import { exactTime } from "/static/times.js";
 
 const maxLines = 5000; // in the page; older ones are in the download
 
-/** Keeps the panel of one host up to date. */
+/** Keeps the panel of one host up to date, until it leaves the page. */
 function follow(panel) {
   const output = panel.querySelector(".output"), state = panel.querySelector("[role=status]"), following = panel.querySelector("input");
   const cut = panel.querySelector(".cut-log"), done = document.createElement("div"), last = document.createElement("div");
+  const removal = new AbortController(), { signal } = removal, timer = setInterval(update, 500);
   let heardAt = performance.timeOrigin, connected = false, ending = "", replaces = false, disconnect;
 
   function show(part) {
@@ -84,6 +85,10 @@ function follow(panel) {
       connected = false;
     }
     if (state.textContent !== stateText()) state.textContent = stateText();
+    if (!panel.isConnected) {
+      clearInterval(timer);
+      removal.abort();
+    }
   }
 
   output.addEventListener("scroll", () => {
@@ -93,14 +98,13 @@ function follow(panel) {
   document.addEventListener("selectionchange", () => {
     if (hasSelection(output)) following.checked = false;
     update();
-  });
+  }, { signal });
   following.addEventListener("change", () => {
     if (following.checked && hasSelection(output)) getSelection().removeAllRanges();
     if (following.checked) output.scrollTop = output.scrollHeight;
     update();
   });
-  for (const event of ["visibilitychange", "refreshed"]) document.addEventListener(event, update);
-  setInterval(update, 500);
+  for (const event of ["visibilitychange", "refreshed"]) document.addEventListener(event, update, { signal });
   output.scrollTop = output.scrollHeight;
   update();
 }

@@ -10,18 +10,20 @@ export function hasSelection(node) {
   return !selection.isCollapsed && selection.containsNode(node, true);
 }
 
-const inUse = (node) => node.contains(document.activeElement) || hasSelection(node);
+const isScrolled = (node) => [...node.querySelectorAll?.("pre") ?? []].some((text) => text.scrollTop > 0);
+const inUse = (node) => node.contains(document.activeElement) || hasSelection(node) || isScrolled(node);
 const follows = (node, other) => other?.compareDocumentPosition(node) & Node.DOCUMENT_POSITION_FOLLOWING;
 
 /**
  * Identifies a node among its siblings. Rows, links and controls are identified by their target, so that an open menu
- * or a focused button never begins to act on something else.
+ * or a focused button never begins to act on something else. Lines with the same target differ in data-key.
  */
 function keyOf(node) {
   if (node.nodeType !== Node.ELEMENT_NODE) return node.nodeName;
   if (node.id) return `#${node.id}`;
+  if (node.dataset.key) return node.dataset.key;
   const named = node.matches("details") ? node.querySelector("form") :
-    node.matches("tr, li, section") ? node.querySelector("a, form") : node;
+    node.matches("tr, li, section, figure") ? node.querySelector("a, form") : node;
   const target = ["href", "action", "src", "name"].map((name) => named?.getAttribute(name));
   return [node.localName, node.matches("option") ? node.value : "", ...target].join(" ");
 }
@@ -74,15 +76,17 @@ function holdsInput(node) {
 }
 
 /** Makes the children of old match those of next. It returns false if a part was skipped; see patch. */
-function patchChildren(old, next) {
+export function patchChildren(old, next) {
   const nexts = [...next.childNodes], pairs = pair(old.childNodes, nexts), kept = new Set(pairs.values());
-  for (const child of [...old.childNodes]) {
-    if (!kept.has(child) && !holdsInput(child)) child.remove();
+  let whole = true;
+  for (const child of [...old.childNodes].filter((node) => !kept.has(node) && !holdsInput(node))) {
+    if (old.id === "previews" && hasSelection(child)) whole = false; // newer files have taken its place
+    else child.remove();
   }
-  let whole = true, place = old.firstChild;
+  let place = old.firstChild;
   for (const child of nexts) {
     const node = pairs.get(child) ?? child;
-    // Moving a node would take its focus and its selection, so the others move around it.
+    // Moving a node would take its focus, selection and scroll position, so the others move around it.
     if (node === place || node !== child && inUse(node) && follows(node, place)) place = node.nextSibling;
     else old.insertBefore(node, place);
     if (node !== child) whole = patch(node, child) && whole;

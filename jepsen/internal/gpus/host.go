@@ -245,20 +245,29 @@ func (h *Host) MustRC(args ...string) string {
 
 // Get reads JSON from a path of the API. It needs much less CPU time than RC.
 func (h *Host) Get(path string, v any) error {
-	request, err := http.NewRequestWithContext(h.t.Context(), http.MethodGet, h.url+path, nil)
+	body, err := h.fetch(path)
 	if err != nil {
 		return err
+	}
+	return json.Unmarshal(body, v)
+}
+
+// fetch returns the body at a path of the API or the dashboard.
+func (h *Host) fetch(path string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(h.t.Context(), http.MethodGet, h.url+path, nil)
+	if err != nil {
+		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+adminToken)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	body, err := io.ReadAll(response.Body)
 	if err := errors.Join(err, response.Body.Close()); err != nil || response.StatusCode != http.StatusOK {
-		return errors.Join(fmt.Errorf("GET %s: %s: %s", path, response.Status, body), err)
+		return nil, errors.Join(fmt.Errorf("GET %s: %s: %s", path, response.Status, body), err)
 	}
-	return json.Unmarshal(body, v)
+	return body, nil
 }
 
 // Devices returns the devices by their names, such as gpu0.

@@ -67,6 +67,18 @@ func totalMiB(list []Process) (total int) {
 	return total
 }
 
+// wantPage checks that a page of the dashboard contains texts.
+func wantPage(t *testing.T, h *Host, path string, texts ...string) {
+	t.Helper()
+	page, err := h.fetch(path)
+	must(t, err)
+	for _, text := range texts {
+		if !strings.Contains(string(page), text) {
+			t.Errorf("%s: want %q in\n%s", path, text, page)
+		}
+	}
+}
+
 // testNeighbor ends jobs of bob in every way beside one of ann. report sets the GPU's processes.
 func testNeighbor(t *testing.T, h *Host, report func(...Process)) {
 	const annsPart, bobsPart = "gpu0-1of2", "gpu0-2of2"
@@ -96,6 +108,7 @@ func testNeighbor(t *testing.T, h *Host, report func(...Process)) {
 	wantSurvivor("is killed")
 
 	bob = start("--retries", "1")
+	wantPage(t, h, "/jobs/"+bob.id, "It shares the GPU box:gpu0 with", ">"+ann.id+"<", "is killed above 11.6 GiB")
 	report(neighbor, Process{PID: bob.pid, MiB: 12500})
 	// A real driver releases the memory when the process dies.
 	h.Eventually("the end of the process", func() error {
@@ -109,6 +122,8 @@ func testNeighbor(t *testing.T, h *Host, report func(...Process)) {
 		t.Errorf("the job that outgrew its part ended as %s after %d earlier attempts: %s", j.Code, len(j.EarlierAttempts), j.KillReason)
 	}
 	h.WaitState("ready", bobsPart)
+	wantPage(t, h, "/jobs/"+bob.id, "it used 12500 MiB", "raise --vram", "with a limit of 11.6 GiB")
+	wantPage(t, h, "/devices/box:"+bobsPart, "11.6 GiB")
 	wantSurvivor("outgrows its part")
 
 	bob = start()
