@@ -21,14 +21,14 @@ import (
 	"rcd/model"
 )
 
-// Users list, download and delete files through copies, so a copy must start on a full disk. Freeing
-// space for its record would not work, because the job that has filled the disk can take that space. So
-// the record goes to the memory directory, which is on a tmpfs:
+// Users list, download and delete files through copies, and through jobs inside others (rc exec).
+// Both must start on a full disk. Freeing space for a record would not work, because the job that has
+// filled the disk can take that space. So the record goes to the memory directory, which is on a tmpfs:
 //
 //	rcd-ID-RANDOM/jobs/KEY     the record, as in the data directory
 //	rcd-ID-RANDOM/list-KEY     the pipe for the list of results
 //
-// A reboot deletes these records, and also ends their copies.
+// A reboot deletes these records, and also ends their jobs.
 
 // memoryParents may contain the memory directory. Jobs cannot fill the first one, but only root can
 // write there, and in a container it is no tmpfs.
@@ -167,16 +167,19 @@ func (a *agent) dirOf(k key) string {
 	return filepath.Join(a.config.DataDir, jobsDir, k.name())
 }
 
-// placeRecord moves the future record of a copy to memory if a disk that the copy would write to is
-// nearly full. Otherwise the record stays on disk, like that of any job.
+// placeRecord moves the future record of a copy, or of a job inside another, to memory if a disk that
+// it needs is nearly full. Otherwise the record stays on disk, like that of any job.
 func (a *agent) placeRecord(j *job) {
-	if j.kind != model.KindCopy {
+	needed := []string{a.config.DataDir}
+	if j.kind == model.KindCopy {
+		roots := a.files.Roots()
+		needed = append(needed, roots[:]...)
+	} else if j.hold == 0 {
 		return
 	}
-	roots := a.files.Roots()
 	var dir atomic.Pointer[string]
 	err := proc.Respond("data directory "+a.config.DataDir, diskTimeout, j.cancel, func() error {
-		if !slices.ContainsFunc(append(roots[:], a.config.DataDir), isNearlyFull) {
+		if !slices.ContainsFunc(needed, isNearlyFull) {
 			return nil
 		}
 		a.janitor.RemoveLargeCopies(a.ctx) // limits the memory that earlier records use
@@ -187,7 +190,7 @@ func (a *agent) placeRecord(j *job) {
 		return err
 	})
 	if err != nil {
-		a.log.Warn("a copy may fail for lack of space", "job", j.job, "err", err)
+		a.log.Warn("a job may fail for lack of space", "job", j.job, "err", err)
 	} else if path := dir.Load(); path != nil {
 		j.dir = *path
 	}
@@ -200,9 +203,14 @@ func isNearlyFull(dir string) bool {
 
 // memoryPipe returns the path of the pipe for a copy's list of results, or "" if its record is on disk.
 func (a *agent) memoryPipe(j *job) string {
-	memory := a.memory.get()
-	if memory == "" || filepath.Dir(j.dir) != filepath.Join(memory, jobsDir) {
+	if !a.isInMemory(j) {
 		return ""
 	}
-	return filepath.Join(memory, "list-"+j.name())
+	return filepath.Join(filepath.Dir(filepath.Dir(j.dir)), "list-"+j.name())
+}
+
+// isInMemory reports whether a job's record is in the memory directory.
+func (a *agent) isInMemory(j *job) bool {
+	memory := a.memory.get()
+	return memory != "" && filepath.Dir(j.dir) == filepath.Join(memory, jobsDir)
 }

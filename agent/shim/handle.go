@@ -48,7 +48,7 @@ type Handle struct {
 	longer  time.Duration // guarded by mu; the requested limit, 0 if none
 	since   uptime        // guarded by mu; the requested start of the limit, 0 if none
 	warn    bool          // guarded by mu; see Warn
-	memory  *os.File      // guarded by mu; has the output of a running transfer; else nil
+	memory  *os.File      // guarded by mu; has the output of a running transfer, or a spool.Recent; else nil
 
 	consumed     int64 // guarded by mu; offset up to which the output was read
 	consumedSent int64 // guarded by mu; value when the sender was last woken
@@ -318,7 +318,10 @@ func (h *Handle) follow(ctx context.Context, conn net.Conn) error {
 		_ = conn.Close()
 	})
 	for {
-		m, err := receive(conn)
+		m, recent, err := receiveWithFile(conn)
+		if recent != nil {
+			h.setMemory(recent)
+		}
 		if err != nil {
 			return nil
 		}

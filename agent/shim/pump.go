@@ -40,6 +40,9 @@ type pump struct {
 	maxWindow int64     // see readers.limit
 	transfer  *transfer // nil unless the output passes through memory
 
+	terminal bool          // a person watches the output, so it must never wait for the disk
+	recent   *spool.Recent // of a terminal, once the disk has rejected output; else nil
+
 	exited atomic.Bool // all processes of the job have ended
 	killed atomic.Bool // a kill was requested
 
@@ -181,7 +184,7 @@ func (p *pump) end(i int) {
 	shut(&p.pipes[i])
 	if rest := p.secrets[i].End(); len(rest) > 0 {
 		p.append(i, rest)
-		p.board.grow(p.writer.Length())
+		p.board.grow(p.length())
 	}
 }
 
@@ -189,8 +192,28 @@ func (p *pump) end(i int) {
 func (p *pump) append(i int, b []byte) {
 	if len(b) > 0 {
 		p.masks[i].Apply(b)
-		p.note(p.backlog.Append(spool.Stream(i+1), b))
+		p.appendOrDrop(spool.Stream(i+1), b)
 		p.midLine = b[len(b)-1] != '\n'
+	}
+}
+
+// appendOrDrop passes output to the backlog. From the first write that the disk rejects, a terminal's
+// output is also copied to memory. Otherwise, the shell that could free the space would freeze.
+func (p *pump) appendOrDrop(stream spool.Stream, b []byte) {
+	offset, wasStored := p.writer.Length(), !p.backlog.Waiting()
+	rejected := p.backlog.Append(stream, b)
+	p.note(rejected)
+	var err error
+	if p.recent != nil {
+		err = p.recent.Append(b)
+	} else if p.terminal && wasStored && rejected != nil {
+		p.recent, err = spool.NewRecent(offset, b, 2*outputWindow) // more than can be unread
+		if err == nil {
+			p.board.recent.Store(p.recent.File())
+		}
+	}
+	if err != nil {
+		p.log.Error("failed to keep the terminal's output in memory", "err", err)
 	}
 }
 
@@ -226,6 +249,9 @@ func (p *pump) full() bool {
 func (p *pump) length() int64 {
 	if p.transfer != nil {
 		return p.transfer.memory.Length()
+	}
+	if p.recent != nil {
+		return max(p.recent.Length(), p.writer.Length())
 	}
 	return p.writer.Length()
 }
@@ -291,9 +317,13 @@ func (p *pump) write(i int, b []byte) {
 	}
 	p.hold(true) // until the next poll
 	p.remember(b)
-	if p.readers != nil {
+	switch {
+	case p.readers != nil && p.terminal:
+		p.writer.Keep(p.readers.at())
+		p.appendOrDrop(spool.Stream(i+1), b)
+	case p.readers != nil:
 		p.store(spool.Stream(i+1), b)
-	} else {
+	default:
 		if defect.Output && p.last.Load() > 0 {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"rcd/model"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,6 +27,9 @@ type board struct {
 	listeners map[chan struct{}]struct{} // guarded by mu; each with capacity 1
 
 	ended chan struct{} // closed when the job has ended
+
+	// recent is the file of a spool.Recent, or nil. It is set before a status counts its output.
+	recent atomic.Pointer[os.File]
 }
 
 func newBoard() *board {
@@ -128,9 +132,15 @@ func (s *server) serve(conn net.Conn) {
 	}
 	ticker := time.NewTicker(keepalive)
 	defer ticker.Stop()
+	sentRecent := false
 	for {
 		status := s.board.now()
-		if send(conn, message{Type: typeStatus, Status: status.body()}) != nil || status.Phase == Ended {
+		var recent *os.File
+		if !sentRecent {
+			recent = s.board.recent.Load()
+			sentRecent = recent != nil
+		}
+		if sendWithFile(conn, message{Type: typeStatus, Status: status.body()}, recent) != nil || status.Phase == Ended {
 			return
 		}
 		// Limit the rate during output; the end of the job is sent immediately.

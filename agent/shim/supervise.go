@@ -151,6 +151,7 @@ func (s *supervisor) supervise(started func()) Result {
 	} else if !defect.Secret {
 		p.hide(mask.New(s.order.Spec.Masked()))
 	}
+	p.terminal = s.order.Spec.hasTerminal()
 	if s.memory != nil {
 		p.transfer = &transfer{memory: spool.NewMemory(s.memory, writer)}
 	}

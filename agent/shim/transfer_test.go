@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -132,4 +134,31 @@ func TestAFullDiskKeepsNoAttachedJobFromEnding(t *testing.T) {
 			t.Errorf("%+v, want 60000 bytes with a gap", r)
 		}
 	})
+}
+
+func TestATerminalContinuesOnAFullDisk(t *testing.T) {
+	const lines = 20_000 // more than the backlog and the kernel hold
+	var want strings.Builder
+	for n := range lines {
+		fmt.Fprintf(&want, "%d\n", n+1)
+	}
+	for name, stdio := range map[string]model.Stdio{"tty": model.StdioTTY, "interactive": model.StdioLogs} {
+		t.Run(name, func(t *testing.T) {
+			proceed := filepath.Join(t.TempDir(), "proceed")
+			cfg := afterFilling(t, stdio, fmt.Sprintf("stty -opost <&1; seq %d; until test -e %s; do sleep 0.02; done; echo freed", lines, proceed))
+			cfg.Spec.Keyboard = stdio == model.StdioLogs
+			h := start(t, cfg)
+			var screen strings.Builder
+			download(t, h, &screen, 0, int64(want.Len()))
+			if screen.String() != want.String() {
+				t.Errorf("the screen shows %d bytes, want all %d lines", screen.Len(), lines)
+			}
+			if err := errors.Join(os.Remove(filepath.Join(cfg.Dir, "..", "filling")), os.WriteFile(proceed, nil, 0o644)); err != nil {
+				t.Fatal(err)
+			}
+			if r := await(t, h); !r.OutputGap || r.OutputLength != uint64(want.Len()+len("freed\n")) {
+				t.Errorf("%+v, want a stored output with a gap", r)
+			}
+		})
+	}
 }

@@ -120,9 +120,11 @@ type memoryReader struct {
 	open func() *os.File // nil for an output without a Memory
 	file *os.File
 	buf  []byte
+
+	recent bool // file belongs to a Recent
 }
 
-// UseMemory makes the Reader prefer the file of a Memory to the disk. The Reader calls open until it
+// UseMemory makes the Reader use the file of a Memory or a Recent. The Reader calls open until it
 // returns that file instead of nil, and then owns the file.
 func (r *Reader) UseMemory(open func() *os.File) { r.memory.open = open }
 
@@ -130,6 +132,7 @@ func (r *Reader) UseMemory(open func() *os.File) { r.memory.open = open }
 func (m *memoryReader) connect() {
 	if m.file == nil && m.open != nil {
 		m.file = m.open()
+		m.recent = m.file != nil && isRecent(m.file)
 	}
 }
 

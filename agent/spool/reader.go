@@ -99,6 +99,9 @@ func (r *Reader) Next() (Record, error) {
 		return Record{}, io.EOF
 	}
 	r.memory.connect()
+	if r.memory.recent {
+		return r.nextWithRecent()
+	}
 	if r.memory.file != nil {
 		rec, err := r.memory.read(r.offset)
 		if err == nil {
@@ -108,6 +111,34 @@ func (r *Reader) Next() (Record, error) {
 			return rec, err
 		}
 	}
+	return r.nextOnDisk()
+}
+
+// nextWithRecent is Next for an output with a Recent, which fills the gaps of the disk.
+func (r *Reader) nextWithRecent() (Record, error) {
+	offset := r.offset
+	stored, storedErr := r.nextOnDisk()
+	isMissing := stored.Gap != nil || errors.Is(storedErr, ErrNothingYet)
+	if !isMissing {
+		return stored, storedErr
+	}
+	rec, err := r.memory.read(offset)
+	if err != nil {
+		return stored, storedErr
+	}
+	switch {
+	case rec.Gap == nil:
+	case stored.Gap != nil:
+		rec.Gap.To, rec.Gap.Cause = min(rec.Gap.To, stored.Gap.To), stored.Gap.Cause
+	default: // a full disk cannot record its gaps
+		rec.Gap.Cause = CauseFull
+	}
+	r.offset = rec.End()
+	r.leave() // the next offset can be in another segment
+	return rec, nil
+}
+
+func (r *Reader) nextOnDisk() (Record, error) {
 	rec, err := r.read()
 	if err == nil {
 		return rec, nil

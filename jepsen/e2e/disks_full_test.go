@@ -117,3 +117,29 @@ func TestADownloadSurvivesAFullDiskAndAFailover(t *testing.T) {
 		fill()
 	}
 }
+
+func TestAShellAndExecCanFreeAFullDisk(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	fill := c.useTmpfs(c.Agent)
+	s := c.startTerminal(t.Context(), t, "run", "--tty", "-d", "box:gpu0", "--", "sh")
+	typeLine := func(line, want string) {
+		t.Helper()
+		if _, err := s.WriteString(line + "\n"); err != nil {
+			t.Fatal(err)
+		}
+		s.waitFor(t, c, want)
+	}
+	typeLine("echo $((6 * 7))", "42")
+	fill()
+	typeLine("seq 30000", "29999\r\n30000")
+	if out := c.MustRC("exec", "j-1", "--", "ls", "/tmp/disk/filler/bytes"); !strings.Contains(out, "bytes") {
+		t.Errorf("rc exec printed %q, want the file", out)
+	}
+	fill()
+	typeLine("rm -r /tmp/disk/filler; echo removed $?", "removed 0")
+	typeLine("exit 3", "exit 3")
+	if code := s.exit(t); code != 3 || strings.Contains(s.stderr.String(), "missing") {
+		t.Errorf("exit code %d, want 3 and no warning: %s", code, s.stderr)
+	}
+}
