@@ -29,10 +29,25 @@ func (v *View) DrainEffect(j *model.Job) model.DrainEffect {
 	switch {
 	case cause.Returns():
 		return model.DrainEffect{When: when, Then: model.DrainRequeues}
+	case cause == model.KillReplaced && j.Serves != nil && !v.canRestartElsewhere(j):
+		return model.DrainEffect{When: when, Then: model.DrainStaysDown}
 	case cause == model.KillReplaced:
 		return model.DrainEffect{When: when, Then: model.DrainRestarts}
 	}
 	return model.DrainEffect{When: when, Then: model.DrainEnds}
+}
+
+// canRestartElsewhere reports whether another host in service could run the next job of j's service,
+// once its devices are free.
+func (v *View) canRestartElsewhere(j *model.Job) bool {
+	next := *j
+	if s := v.services.get(j.Serves.Service); s != nil {
+		next = model.Job{JobSpec: s.Spec, Identity: s.Identity}
+	}
+	elsewhere := func(d *model.Device) bool {
+		return d.Host != j.Host && !d.Absent && d.State != model.DeviceUnhealthy && !v.agents.get(d.Host).Silent
+	}
+	return len(v.findHosts(&next, elsewhere).able) > 0
 }
 
 // drainStop returns when the drain of the host a stops a job.

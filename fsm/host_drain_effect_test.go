@@ -15,6 +15,16 @@ func TestADrainDoesWhatItsPreviewSays(t *testing.T) {
 			return l, ranks[len(ranks)-1]
 		}
 	}
+	besideAnotherHost := func(s model.JobSpec) func(*testing.T) (*log, *model.Job) {
+		return func(t *testing.T) (*log, *model.Job) {
+			l := twoGPUs(t)
+			j := l.serving(llm(s))
+			far := register("far", "i1", spec("gpu0", 0, "vram", "24G"))
+			far.Protocol = model.ProtocolServices
+			l.ok(far)
+			return l, j
+		}
+	}
 	withInput := retried(selecting("vram"), 1)
 	withInput.Stdio = model.StdioPipe
 	for name, c := range map[string]struct {
@@ -41,12 +51,15 @@ func TestADrainDoesWhatItsPreviewSays(t *testing.T) {
 		"only a service": {func(t *testing.T) (*log, *model.Job) {
 			l := twoGPUs(t)
 			return l, l.serving(llm(selecting("vram")))
-		}, model.StopsNow, model.DrainRestarts},
+		}, model.StopsNow, model.DrainStaysDown},
+		"a service that can move":        {besideAnotherHost(selecting("vram")), model.StopsNow, model.DrainRestarts},
+		"a service with a pinned device": {besideAnotherHost(pinned("box:gpu0")), model.StopsNow, model.DrainStaysDown},
+		"a service with a selector":      {besideAnotherHost(selecting("vram>=80G")), model.StopsNow, model.DrainStaysDown},
 		"a service beside a job": {func(t *testing.T) (*log, *model.Job) {
 			l := twoGPUs(t)
 			l.running(l.queued(selecting("vram")))
 			return l, l.serving(llm(selecting("vram")))
-		}, model.StopsToMove, model.DrainRestarts},
+		}, model.StopsToMove, model.DrainStaysDown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, j := c.start(t)
@@ -76,6 +89,9 @@ func TestADrainDoesWhatItsPreviewSays(t *testing.T) {
 			got := model.DrainEnds
 			if s := l.m.View().Service("llm"); j.Serves != nil && s.Job != j.Number && s.State.HasJob() {
 				got = model.DrainRestarts
+				if l.job(s.Job).State == model.JobQueued {
+					got = model.DrainStaysDown
+				}
 			} else if !l.job(j.Number).State.Terminal() {
 				got = model.DrainRequeues
 			}

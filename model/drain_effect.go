@@ -27,6 +27,8 @@ const (
 	DrainEnds     DrainOutcome = "ends"
 	DrainRequeues DrainOutcome = "requeues"
 	DrainRestarts DrainOutcome = "restarts" // its service starts a new job
+	// DrainStaysDown is for a service that no other host can run. Its new job waits in the queue.
+	DrainStaysDown DrainOutcome = "stays_down"
 )
 
 // Continues reports whether the drain lets the job run to its end.
@@ -49,6 +51,9 @@ func (e DrainEffect) Text(hasDeadline bool) string {
 		when = "is stopped if it runs past the deadline"
 	case StopsToMove:
 		when = "is stopped once GPUs are free elsewhere or only services remain"
+		if e.Then == DrainStaysDown {
+			when = "is stopped once only services remain"
+		}
 		if hasDeadline {
 			when += ", or else at the deadline"
 		}
@@ -60,6 +65,8 @@ func (e DrainEffect) Text(hasDeadline bool) string {
 		return when + ", and returns to the queue"
 	case DrainRestarts:
 		return when + ", and restarts when another host has free GPUs"
+	case DrainStaysDown:
+		return when + ", and stays down until the drain ends, because no other host can run it"
 	}
 	return when + ", and does not run again"
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"rcd/internal/codec"
+	"rcd/internal/text/textfmt"
 	"rcd/model"
 )
 
@@ -226,6 +227,22 @@ type UnstoredResults struct {
 	OnlyRest bool `json:"only_rest,omitempty"`
 	// Needed is set if the job is unfinished, or if an unfinished job needs its results.
 	Needed bool `json:"needed,omitempty"`
+}
+
+// Text describes the results in one line.
+func (u UnstoredResults) Text() string {
+	size := "size unknown"
+	if u.Bytes != nil {
+		size = textfmt.Size(*u.Bytes)
+	}
+	text := u.Submitter + "'s job " + u.JobID + ": " + size
+	if u.OnlyRest {
+		text += " outside of --results"
+	}
+	if u.Needed {
+		text += ", needed by an unfinished job"
+	}
+	return text
 }
 
 // NamedSources returns the jobs and arrays whose results the job starts with, as given in

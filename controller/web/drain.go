@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"rcd/client"
@@ -15,8 +16,8 @@ import (
 const (
 	// drainVolumesTimeout exceeds the 3 s that the leader waits for a host.
 	drainVolumesTimeout = 5 * time.Second
-	// shownDrainVolumes is the most volumes that the drain page lists. A longer list would push the
-	// form below it out of view.
+	// shownDrainVolumes is the most volumes, or results, that the drain page lists. A longer list would
+	// push the form below it out of view.
 	shownDrainVolumes = 10
 )
 
@@ -27,6 +28,15 @@ type drainPage struct {
 	Plan     *wire.DrainPlan
 	MayDrain bool
 	Volumes  drainedVolumeList // empty in a refresh, which keeps the list of the first load
+	Results  drainedResultList // likewise
+}
+
+// drainedResultList has the results that only the host has.
+type drainedResultList struct {
+	First       []wire.UnstoredResults
+	More        int // the number of jobs that are omitted
+	Unreachable bool
+	Unknown     bool
 }
 
 type drainedVolumeList struct {
@@ -49,9 +59,22 @@ func (v *visit) confirmDrain() (any, error) {
 		return nil, err
 	}
 	if !isRefresh(v.r) {
+		var listing sync.WaitGroup // both wait for the host
+		listing.Go(func() { p.Results = v.listDrainedResults(p.Name) })
 		p.Volumes = v.listDrainedVolumes(p.Name)
+		listing.Wait()
 	}
 	return p, nil
+}
+
+// listDrainedResults is like listDrainedVolumes, for results.
+func (v *visit) listDrainedResults(name string) drainedResultList {
+	if v.stale {
+		return drainedResultList{Unknown: true}
+	}
+	all, unreachable, err := v.OnlyOnHost(v.ctx, name)
+	first := all[:min(len(all), shownDrainVolumes)]
+	return drainedResultList{First: first, More: len(all) - len(first), Unreachable: unreachable, Unknown: err != nil}
 }
 
 // listDrainedVolumes asks a host for its volumes. It reports an error in the list, because the drain

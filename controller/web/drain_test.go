@@ -74,3 +74,12 @@ func TestPagesShowTheDeadlineOfADrain(t *testing.T) {
 	b.shows("/hosts/box0", 200, ">draining<", fate)
 	b.shows("/jobs/j-1", 200, fate, `Ends by</dt><dd class="num"><time datetime="`+job.Drain.EndsBy.Format(time.RFC3339))
 }
+
+func TestTheDrainFormNamesTheResultsThatOnlyTheHostHas(t *testing.T) {
+	bodies := busyNode()
+	bodies["/v1/hosts/node/drain"] = wire.DrainPlan{}
+	b := open(t, &fakeAPI{bodies: bodies}, false)
+	b.reads(map[string][]string{"/hosts/node/drain": {"results that only this host has are unknown", "Drain this host"}})
+	bodies["/v1/hosts/node/results"] = []wire.UnstoredResults{{JobID: "j-7", Submitter: "eve", Bytes: new(int64(5e6)), Needed: true}}
+	b.reads(map[string][]string{"/hosts/node/drain": {"the only copy", "eve's job j-7: 5.0 MB, needed by an unfinished job", "!has are unknown"}})
+}

@@ -6,21 +6,17 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/cli/human"
 	"rcd/internal/net/overload"
 	"rcd/internal/text/textfmt"
 	"rcd/wire"
 )
 
 const (
-	// unstoredTimeout is how long the list of one host may delay a drain or a retirement.
-	unstoredTimeout = 5 * time.Second
-	// parallelSizes is how many directories a host measures at once.
-	parallelSizes = 4
+	// hostsTimeout is how long the list of hosts may delay a retirement.
+	hostsTimeout = 5 * time.Second
 	// shownUnstored is the length of a short list, which fits on a screen.
 	shownUnstored = 10
 )
@@ -33,50 +29,10 @@ type OnlyOnHost struct {
 	Unreachable bool
 }
 
-// Unstored lists the job results that exist only on the given host. It asks the host for their
-// sizes until unstoredTimeout expires. It omits results that the host no longer has. It also omits
-// results that are empty or that the owner has fetched, unless an unfinished job needs them.
+// Unstored lists the job results that would be lost with a host.
 func Unstored(ctx context.Context, c *client.Client, host string) (OnlyOnHost, error) {
-	ctx, cancel := context.WithTimeout(ctx, unstoredTimeout)
-	defer cancel()
-	list, err := c.UnstoredResults(ctx, host)
-	if len(list) > 0 && isUnreachable(ctx, c, host) {
-		return OnlyOnHost{Host: host, Results: list, Unreachable: true}, err
-	}
-	var work sync.WaitGroup
-	for first := range parallelSizes {
-		work.Go(func() {
-			for i := first; i < len(list) && ctx.Err() == nil; i += parallelSizes {
-				list[i] = measured(ctx, c, host, list[i])
-			}
-		})
-	}
-	work.Wait()
-	return OnlyOnHost{Host: host, Results: slices.DeleteFunc(list, func(u wire.UnstoredResults) bool { return u.JobID == "" })}, err
-}
-
-func isUnreachable(ctx context.Context, c *client.Client, host string) bool {
-	hosts, _ := c.Hosts(ctx) // after an error, the caller asks the host itself
-	return slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host && h.State == wire.HostUnreachable })
-}
-
-// measured returns u with the size that the host reports, if u has none yet. It returns the zero
-// value if nothing would be lost with the host, and u unchanged if the request fails.
-func measured(ctx context.Context, c *client.Client, host string, u wire.UnstoredResults) wire.UnstoredResults {
-	job := wire.Job{ID: u.JobID, Work: &wire.Work{Hosts: []string{host}}}
-	if err := c.AddResultsSize(ctx, &job); err != nil {
-		return u
-	}
-	switch there := job.Work.OnHosts; {
-	case there.State == wire.ResultsDeleted, there.Fetched && !u.Needed:
-		return wire.UnstoredResults{}
-	case there.State != wire.ResultsCounted || there.AtLeast || u.Bytes != nil:
-	case there.Files == 0 && !u.Needed:
-		return wire.UnstoredResults{}
-	default:
-		u.Bytes = &there.Bytes
-	}
-	return u
+	list, unreachable, err := c.OnlyOnHost(ctx, host)
+	return OnlyOnHost{Host: host, Results: list, Unreachable: unreachable}, err
 }
 
 // UnstoredOptions says how to describe an OnlyOnHost.
@@ -151,18 +107,7 @@ func (h OnlyOnHost) rows(all bool, listAll string) (lines []string) {
 			lines = append(lines, fmt.Sprintf("  and %d more. %s", len(list)-i, listAll))
 			break
 		}
-		size := "size unknown"
-		if u.Bytes != nil {
-			size = human.BytesText(*u.Bytes)
-		}
-		line := fmt.Sprintf("  %s's job %s: %s", u.Submitter, u.JobID, size)
-		if u.OnlyRest {
-			line += " outside of --results"
-		}
-		if u.Needed {
-			line += ", needed by an unfinished job"
-		}
-		lines = append(lines, line)
+		lines = append(lines, "  "+u.Text())
 	}
 	return lines
 }
@@ -170,7 +115,7 @@ func (h OnlyOnHost) rows(all bool, listAll string) (lines []string) {
 // HostOfLastDevice returns the host whose only device this is, or "". leaves reports whether retiring
 // the device also removes that host.
 func HostOfLastDevice(ctx context.Context, c *client.Client, device string) (host string, leaves bool, _ error) {
-	ctx, cancel := overload.WithTimeout(ctx, unstoredTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, hostsTimeout)
 	defer cancel()
 	hosts, err := c.Hosts(ctx)
 	for _, h := range hosts {
