@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// directoriesPerFrame keeps a frame below wire.MaxFramePayload, even with the longest user names.
-	directoriesPerFrame = 256
+	// directoriesPerFrame keeps a frame below wire.MaxFramePayload, even with long user names and paths.
+	directoriesPerFrame = 64
 	// scanWait is how long a request waits for the directories' sizes. The leader waits 3 s for
 	// the response.
 	scanWait = 2 * time.Second
@@ -68,7 +68,7 @@ func selectDirectories(all []workdir.Unfetched, order wire.UnfetchedOrder, clust
 		dir := wire.HostDirectory{
 			Directory: u.Directory, Lease: u.Lease, Owner: u.Owner, Submitter: u.Submitter, Bytes: u.Size.Bytes,
 			AgeMS: time.Since(u.Ended).Milliseconds(), InUse: u.Needed, SetAside: u.SetAside, OnlyRest: u.OnlyRest,
-			OtherCluster: cmp.Or(u.Cluster, cluster) != cluster,
+			OtherCluster: cmp.Or(u.Cluster, cluster) != cluster, Path: u.Path,
 		}
 		if dir.OtherCluster {
 			dir.Owner = "" // a user of that cluster may have had the same name

@@ -14,9 +14,14 @@ func (a *agent) reportPausedUsers() bool {
 	users := append(a.files.Paused(a.ctx, a.usedRoots()...), a.files.JustPaused()...)
 	users = slices.Compact(slices.Sorted(slices.Values(users)))
 	awaitsRoom := a.files.AwaitsRoom(a.ctx)
+	var most string
+	if len(users) > 0 || awaitsRoom {
+		most = a.files.MostUnfetched(a.ctx, a.usedRoots()...)
+	}
 	if a.ctx.Err() != nil { // checks that were cut short show nothing
 		return false
 	}
+	a.facts.Pin("most unfetched", model.MostUnfetchedLabels(most))
 	if a.facts.Pin("paused users", model.PausedUsersLabels(users)) {
 		a.log.Info("changed the users whose jobs wait because of their unfetched results", "users", users)
 	}

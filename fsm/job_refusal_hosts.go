@@ -203,9 +203,10 @@ func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) strin
 type barredHosts struct {
 	refused, shunned, foreign  []hostCause
 	diskFull, noEngine, paused []hostCause
-	lent                       bool // a host in foreign accepts guest jobs
-	awaitsRoom                 bool // the job waits for disk space, then retries the hosts in refused
-	awaitsFileServer           bool // likewise, but it waits for a file server
+	lackSpace                  []hostCause // those in refused that lack disk space
+	lent                       bool        // a host in foreign accepts guest jobs
+	awaitsRoom                 bool        // the job waits for disk space, then retries the hosts in refused
+	awaitsFileServer           bool        // likewise, but it waits for a file server
 }
 
 // bar reports whether a group, paused user, refusal or missing ability excludes the surveyed job
@@ -226,6 +227,9 @@ func (v *View) bar(s *survey, d *model.Device) bool {
 	}
 	if r := j.RefusalOf(d.Host); r != nil {
 		s.barred.refused = appendHost(s.barred.refused, d.Host, r.Text())
+		if r.Cause == model.RefusalUnfetched || r.Cause == model.RefusalNoRoom {
+			s.barred.lackSpace = appendHost(s.barred.lackSpace, d.Host, "")
+		}
 		s.barred.awaitsRoom, s.barred.awaitsFileServer = v.awaitsRoom(j), v.awaitsFileServer(j)
 		return true
 	}
@@ -253,9 +257,9 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 }
 
 // reasons returns one WaitReason for each nonempty category of hosts.
-func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
+func (b *barredHosts) reasons(v *View, j *model.Job) (reasons []WaitReason) {
 	if len(b.paused) > 0 {
-		reasons = append(reasons, WaitReason{Code: WaitUserPaused, Message: pausedText(j, b.paused)})
+		reasons = append(reasons, v.pausedReason(j, b.paused))
 	}
 	if b.awaitsFileServer {
 		const summary = "it waits for a file server or a volume sync, and will try again automatically"
@@ -269,7 +273,7 @@ func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 		if b.awaitsRoom {
 			text += "; it tries again when there is room"
 		}
-		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: text})
+		reasons = append(reasons, v.withLargestUser(WaitReason{Code: WaitRefused, Message: text}, b.lackSpace))
 	}
 	var unable []string
 	if len(b.diskFull) > 0 {
@@ -279,7 +283,7 @@ func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 		unable = append(unable, hostsText(b.noEngine, "cannot start containers"))
 	}
 	if len(unable) > 0 {
-		reasons = append(reasons, WaitReason{Code: WaitHostUnable, Message: strings.Join(unable, ", and ")})
+		reasons = append(reasons, v.withLargestUser(WaitReason{Code: WaitHostUnable, Message: strings.Join(unable, ", and ")}, b.diskFull))
 	}
 	if len(b.shunned) > 0 {
 		reasons = append(reasons, WaitReason{Code: WaitHostAvoided, Message: showCauses("its array avoids "+textfmt.Count(len(b.shunned), "host"), b.shunned)})

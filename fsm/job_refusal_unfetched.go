@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"rcd/fsm/command"
@@ -13,8 +15,7 @@ import (
 // also refuses the jobs that reach it before its report does, and those whose files would fit
 // without the unfetched results. Such a job waits like any other that awaits room (see awaitsRoom).
 
-// unfetchedAdvice tells a paused user how to let the jobs start.
-const unfetchedAdvice = "fetch or delete them" + seeUnfetched
+const levelLargestUser = 12 // the reason of a no-wait job names the user with the most unfetched results
 
 // seeUnfetched ends the stored reason of a paused job. A rejection has a step instead.
 const seeUnfetched = ", see: rc files --unfetched"
@@ -36,6 +37,17 @@ func (v *View) PausedUsers(host string) []string {
 		}
 	}
 	return nil
+}
+
+// MostUnfetched returns the user with the most unfetched results on a host where such results make
+// jobs wait, or "".
+func (v *View) MostUnfetched(host string) string {
+	for _, d := range v.DevicesOn(host) {
+		if !d.Absent {
+			return d.MostUnfetched()
+		}
+	}
+	return ""
 }
 
 // pauses reports whether a queued job stays off a device because its host pauses the submitter.
@@ -69,13 +81,49 @@ func (v *View) regainsRoom(old, now *model.Device) bool {
 	return v.meta.Feature >= command.LevelPausedUsers && old.AwaitsRoom() && !now.AwaitsRoom()
 }
 
-// pausedText explains why the given hosts do not take a job. Jobs store it as their reason.
-func pausedText(j *model.Job, hosts []hostCause) string {
+// pausedText explains why the given hosts do not take a job. largest has the most unfetched results
+// there, and may be "". Jobs store the text as their reason.
+func pausedText(j *model.Job, hosts []hostCause, largest string) string {
 	disks := "the disk of " + hosts[0].host
 	if len(hosts) > 1 {
 		disks = "the disks of " + hosts[0].host + " and " + textfmt.Count(len(hosts)-1, "more host")
 	}
-	return short(j.Submitter) + "'s unfetched results fill " + disks + "; " + unfetchedAdvice
+	if largest == "" || largest == j.Submitter {
+		return short(j.Submitter) + "'s unfetched results fill " + disks + "; fetch or delete them"
+	}
+	return fmt.Sprintf("%s's unfetched results fill %s, so %s is paused there too; %[1]s or an administrator can free the space",
+		short(largest), disks, short(j.Submitter))
+}
+
+// largestOn returns the user who has the most unfetched results on all of the hosts, or "" if they
+// differ or are unknown.
+func (v *View) largestOn(hosts []hostCause) string {
+	user := v.MostUnfetched(hosts[0].host)
+	if slices.ContainsFunc(hosts, func(h hostCause) bool { return v.MostUnfetched(h.host) != user }) {
+		return ""
+	}
+	return user
+}
+
+// pausedReason returns the reason of a job whose submitter the given hosts pause.
+func (v *View) pausedReason(j *model.Job, hosts []hostCause) WaitReason {
+	largest := v.largestOn(hosts)
+	return WaitReason{
+		Code: WaitUserPaused, Message: pausedText(j, hosts, largest),
+		Unfetched: slices.Compact([]string{cmp.Or(largest, j.Submitter), j.Submitter}),
+	}
+}
+
+// withLargestUser adds who has the most unfetched results to a reason about hosts that may lack space.
+func (v *View) withLargestUser(r WaitReason, hosts []hostCause) WaitReason {
+	for _, h := range hosts {
+		if user := v.MostUnfetched(h.host); user != "" {
+			r.Message += fmt.Sprintf("; %s has the most unfetched results on %s", shown(user), h.host)
+			r.Unfetched = []string{user}
+			break
+		}
+	}
+	return r
 }
 
 // whyNoWaitIsPaused returns why a no-wait job has not started, if the host of a free matching device
@@ -94,5 +142,9 @@ func (t *txn) whyNoWaitIsPaused(j *model.Job) string {
 	if hosts == nil {
 		return ""
 	}
-	return pausedText(j, hosts)
+	largest := ""
+	if t.meta.Feature >= levelLargestUser {
+		largest = t.largestOn(hosts)
+	}
+	return pausedText(j, hosts, largest) + seeUnfetched
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -51,7 +52,7 @@ func TestASweepThatOutgrowsItsHostWaitsEachTimeWhileColleaguesRun(t *testing.T) 
 		l.pauseUsers("a", ann) // the report arrives too late for this member
 		l.ok(refusedForResults(j))
 		l.wantWaitReason(member, WaitUserPaused, "unfetched results fill the disk of a; fetch or delete them")
-		l.wantWaitReason(last, WaitUserPaused, "rc files --unfetched")
+		l.wantWaitReason(last, WaitUserPaused, "Lee, Ann's unfetched results")
 
 		withoutFiles := gpus(1, 0, 0)
 		withoutFiles.Submitter = ann
@@ -152,4 +153,33 @@ func TestHostsPauseNobodyAtLevel10(t *testing.T) {
 	}
 	l.ok(refusedForResults(j))
 	l.wantNoHost(j, "a: unfetched_results")
+}
+
+func TestAWaitingJobNamesTheUserWithTheMostUnfetchedResults(t *testing.T) {
+	withZoe := func(labels map[string]string) map[string]string {
+		maps.Copy(labels, model.MostUnfetchedLabels("zoe"))
+		return labels
+	}
+	t.Run("paused", func(t *testing.T) {
+		l := hostsThatServe(t, "a")
+		l.replaceLabels("a", withZoe(model.PausedUsersLabels([]string{"bob", "zoe"})))
+		l.wantWaitReason(l.queued(syncedBy("bob")), WaitUserPaused, "zoe's unfetched results fill the disk of a, so bob is paused")
+		s := syncedBy("bob")
+		s.NoWait = true
+		if got := l.one(submit(s)).Message; !strings.HasPrefix(got, "zoe's") {
+			t.Errorf("a no-wait job is refused with %q, want zoe", got)
+		}
+	})
+	t.Run("refused", func(t *testing.T) {
+		l := hostsThatServe(t, "a")
+		j := l.queued(syncedBy("bob"))
+		l.ok(refusedForResults(l.wantJob(j.Number, model.JobAssigned)))
+		l.replaceLabels("a", withZoe(model.AwaitsRoomLabels(true)))
+		l.wantWaitReason(j, WaitRefused, "zoe has the most unfetched results on a")
+	})
+	t.Run("full", func(t *testing.T) {
+		l := hostsThatServe(t, "a")
+		l.replaceLabels("a", withZoe(model.Inability{Ability: model.AbilityFiles, Detail: "full"}.Labels()))
+		l.wantWaitReason(l.queued(syncedBy("bob")), WaitHostUnable, "zoe has the most unfetched results on a")
+	})
 }

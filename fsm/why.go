@@ -95,6 +95,10 @@ type WaitReason struct {
 
 	Ahead int // behind: number of jobs
 
+	// Unfetched, for user_paused, refused and host_unable, has the users whose unfetched results keep
+	// the job waiting, largest first.
+	Unfetched []string
+
 	RuntimeS, LargestS int64 // none_tolerates: the requested runtime and the highest ceiling
 
 	Keys []string // none_matches_now: the labels that prevent a match, sorted
@@ -183,7 +187,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 		reasons = append(reasons, v.fullReason(s.full, nowMS))
 	}
 	if len(s.free)+len(s.busy)+len(s.out) == 0 {
-		reasons = append(reasons, s.barred.reasons(s.job)...)
+		reasons = append(reasons, s.barred.reasons(v, s.job)...)
 		if len(s.outdated) > 0 {
 			reasons = append(reasons, outdated(s.job, s.outdated))
 		}
@@ -221,7 +225,7 @@ func (v *View) deviceReasons(s *survey, nowMS int64) []WaitReason {
 	if len(s.outdated) > 0 {
 		reasons = append(reasons, outdated(s.job, s.outdated))
 	}
-	reasons = append(reasons, s.barred.reasons(s.job)...)
+	reasons = append(reasons, s.barred.reasons(v, s.job)...)
 	reasons = append(reasons, s.shortReasons()...)
 	if len(s.displays) > 0 {
 		reasons = append(reasons, displayReason(s.displays))

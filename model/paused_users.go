@@ -53,6 +53,25 @@ func (d *Device) PausedUsers() (users []string) {
 	return users
 }
 
+// mostUnfetchedLabel is the device label with which an agent names the user who has the most unfetched
+// results, while such results make jobs wait. Only explanations read it.
+const mostUnfetchedLabel = "rcd_most_unfetched"
+
+// MostUnfetchedLabels returns the labels that an agent sets on every device and CPU slot of its host
+// to name that user, or nil if user is "".
+func MostUnfetchedLabels(user string) map[string]string {
+	if user == "" {
+		return nil
+	}
+	return map[string]string{mostUnfetchedLabel: user}
+}
+
+// MostUnfetched returns the user of MostUnfetchedLabels, or "".
+func (d *Device) MostUnfetched() string {
+	user, _ := find(d.Detected, mostUnfetchedLabel)
+	return user
+}
+
 // awaitsRoomLabel is the device label with which an agent reports that the files of a job that it
 // has refused with RefusalUnfetched still do not fit.
 const awaitsRoomLabel = "rcd_awaits_space"

@@ -43,6 +43,7 @@ type UnfetchedResults struct {
 	Host    string `json:"host,omitempty"`
 	LeaseID string `json:"lease_id,omitempty"`
 	User    string `json:"user,omitempty"` // omitted if the host has not recorded it
+	Path    string `json:"path,omitempty"` // of the directory on its host
 	// Name and Array are omitted if the job has none, or is not in the job history.
 	Name  string `json:"name,omitempty"`
 	Array string `json:"array,omitempty"`
@@ -134,6 +135,8 @@ type HostDirectory struct {
 	OtherCluster bool `cbor:"9,keyasint,omitempty"`
 	// OnlyRest is set if all unfetched files are outside the job's result paths.
 	OnlyRest bool `cbor:"10,keyasint,omitempty"`
+	// Path is absolute.
+	Path string `cbor:"11,keyasint,omitempty"`
 }
 
 // UnfetchedFrame returns a frame of the response to an UnfetchedOrder.

@@ -77,6 +77,9 @@ type Service struct {
 	// Unready explains why a program that was ready has been failing its readiness checks for a
 	// minute or more.
 	Unready string `json:"unready,omitempty"`
+	// NoContact is set if the host of the service's job is unreachable, so that calls cannot reach the
+	// program.
+	NoContact bool `json:"no_contact,omitempty"`
 	// LastRequest is the latest request that counted as activity or restarted the service after it
 	// was stopped for being idle. It is returned only to the owner. A new leader does not know
 	// about requests from before its election.
@@ -106,10 +109,12 @@ func (s *Service) Crashed() bool {
 	return s.JobState != "" && (s.Is(model.ServiceFailed) || s.Is(model.ServiceRestarting))
 }
 
-// StateText returns the state for display. It adds whether the probes fail, or what the job of a
-// starting service is doing.
+// StateText returns the state for display. It adds whether the program is unreachable or its probes
+// fail, or what the job of a starting service is doing.
 func (s *Service) StateText() string {
 	switch {
+	case s.NoContact:
+		return s.State + " (no contact)"
 	case s.Unready != "":
 		return s.State + " (probes fail)"
 	case !s.Is(model.ServiceStarting):

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 // of the users who own them wait instead.
 
 // ErrKept means that a job can start once unfetched results are fetched or deleted.
-var ErrKept = errors.New("unfetched results fill its disk; to list them, run: rc files --unfetched")
+var ErrKept = errors.New("unfetched results fill its disk")
 
 // Unfetched is a directory with files that a finished job wrote, and that nobody has fetched.
 type Unfetched struct {
@@ -28,6 +29,7 @@ type Unfetched struct {
 	// job ran in another cluster.
 	Submitter string
 	Root      string // one of Dirs.Roots
+	Path      string // of the directory, in Root
 	SetAside  bool   // a later job or attempt has taken the directory's name
 	Needed    bool   // a job or a transfer still needs the directory, so Dirs.Delete refuses
 	// OnlyRest means that all the unfetched files are outside the job's --results, so they expire.
@@ -83,7 +85,7 @@ func (d *Dirs) survey(ctx context.Context, roots []string) inventory {
 			s.kept[o.Submitter] = s.kept[o.Submitter].Plus(size)
 			s.unfetched = append(s.unfetched, Unfetched{
 				Directory: numberOf(e.path), Table: Table{o.Cluster, run.Generation}, Job: run.Job, Lease: d.listedLease(e.path),
-				Owner: o.Owner, Submitter: o.Submitter, Root: root, SetAside: e.job == 0, Needed: needed,
+				Owner: o.Owner, Submitter: o.Submitter, Root: root, Path: e.path, SetAside: e.job == 0, Needed: needed,
 				OnlyRest: state == restUnfetched, Size: size, Ended: e.ended,
 			})
 		}
@@ -126,6 +128,31 @@ func (d *Dirs) Paused(ctx context.Context, roots ...string) (users []string) {
 	}
 	slices.Sort(users)
 	return slices.Compact(users)
+}
+
+// MostUnfetched returns the user with the most unfetched results on the disks of the roots that lack
+// space, or "". It is cheap while there is room.
+func (d *Dirs) MostUnfetched(ctx context.Context, roots ...string) (user string) {
+	d.mu.Lock()
+	awaited := slices.Collect(maps.Keys(d.awaited))
+	d.mu.Unlock()
+	var most int64
+	seen := map[uint64]bool{}
+	for _, root := range slices.Concat(awaited, roots) {
+		disk, err := d.Stat(root)
+		lacksSpace := err == nil && (disk.IsLow() || slices.Contains(awaited, root))
+		if !lacksSpace || seen[disk.Device] {
+			continue
+		}
+		seen[disk.Device] = true
+		kept := d.survey(ctx, d.rootsOn(disk)).kept
+		for _, name := range slices.Sorted(maps.Keys(kept)) {
+			if name != "" && kept[name].Bytes > most {
+				user, most = name, kept[name].Bytes
+			}
+		}
+	}
+	return user
 }
 
 // surveyDisk describes the directories on a disk. Its free space includes all replaceable data.

@@ -50,12 +50,23 @@ func (d *Dirs) Usage(ctx context.Context, urgent bool) map[string][]wire.Storage
 		sizes[path] = now
 		return now
 	}
+	unfetched := map[string]Unfetched{} // by path
+	for _, u := range d.Unfetched(ctx) {
+		unfetched[u.Path] = u
+	}
 	for _, root := range d.Roots() {
 		users := map[string]string{} // maps each environment store's name to its user
 		for _, e := range d.list(root) {
 			o := readOrigin(e.path)
 			size := measure(e.path, cachedSize{final: !d.InUse(e.job), modified: e.modified, stripped: o.Stripped})
-			all[root] = append(all[root], wire.StorageUse{User: o.Submitter, ResultBytes: size.bytes, MeasuredAt: size.at})
+			use := wire.StorageUse{User: o.Submitter, ResultBytes: size.bytes, MeasuredAt: size.at}
+			if u, found := unfetched[e.path]; found {
+				use.User, use.UnfetchedBytes = u.Submitter, min(u.Size.Bytes, size.bytes)
+			}
+			if !d.Runs(e.job) && !d.needed(e) {
+				use.ReclaimableBytes = size.bytes - use.UnfetchedBytes
+			}
+			all[root] = append(all[root], use)
 			if o.Submitter != "" {
 				users[o.Store] = o.Submitter
 			}

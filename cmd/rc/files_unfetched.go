@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io"
 	"slices"
@@ -8,11 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"rcd/client"
+	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/cli/failure"
 	"rcd/cmd/rc/internal/cli/human"
 	"rcd/cmd/rc/internal/cli/table"
 	"rcd/cmd/rc/internal/cli/term"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/text/steps"
 	"rcd/internal/text/suggest"
 	"rcd/wire"
 )
@@ -76,7 +80,7 @@ func (v *filesCmd) runUnfetched(a *app) error {
 			return err
 		}
 	} else if v.printsTable() {
-		v.summarizeUnfetched(a, list)
+		v.summarizeUnfetched(a, c, list)
 	}
 	if !complete {
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "some hosts may have more unfetched results"}
@@ -136,14 +140,22 @@ func warnOfUnlisted(a *app, list *wire.UnfetchedList) (complete bool) {
 	return complete
 }
 
-func (v *filesCmd) summarizeUnfetched(a *app, list *wire.UnfetchedList) {
+func (v *filesCmd) summarizeUnfetched(a *app, c *client.Client, list *wire.UnfetchedList) {
 	if len(list.Results) == 0 {
 		a.logf("found no unfetched results")
 		return
 	}
 	m := suggest.Text("found " + job.UnfetchedText(list.Results))
-	if v.User == "" && !v.AllUsers {
-		largest := list.Results[0]
+	switch largest := list.Results[0]; {
+	case v.AllUsers && largest.User != "":
+		m = m.With(steps.ListUnfetchedOf(largest.User).Labeled("See how to save " + largest.User + "'s"))
+	case v.AllUsers:
+	case v.User != "" && !v.isCaller(a, c):
+		m = m.With(admin.SaveResultsSteps(list.Results)...)
+		if selectsAll := v.Job == "" && v.Host == "" && v.OlderThan == 0; selectsAll {
+			m = m.With(steps.DeleteUnfetchedOf(v.User))
+		}
+	default:
 		args := []string{"fetch", largest.JobID}
 		if largest.FetchFlag != "" {
 			args = append(args, largest.FetchFlag)
@@ -151,6 +163,32 @@ func (v *filesCmd) summarizeUnfetched(a *app, list *wire.UnfetchedList) {
 		m = m.With(suggest.RC("Download", args...))
 	}
 	a.say(m)
+}
+
+// isCaller reports whether --user names the caller.
+func (v *filesCmd) isCaller(a *app, c *client.Client) bool {
+	who, err := c.Whoami(a.ctx)
+	return err == nil && v.User == human.FirstOf(who.Name, v.As, a.conf.Submitter)
+}
+
+// warnOfUserResults warns of the unfetched results of users whose tokens were just revoked.
+func (a *app) warnOfUserResults(c *client.Client, users ...string) {
+	ctx, cancel := context.WithTimeout(a.ctx, revokedInventoryTimeout)
+	defer cancel()
+	list, err := c.Unfetched(ctx, wire.UnfetchedRequest{AllUsers: true})
+	if err != nil { // the caller may have revoked its own token
+		return
+	}
+	incomplete := slices.ContainsFunc(list.Hosts, func(h wire.UnfetchedHost) bool { return h.State != wire.InventoryComplete })
+	for _, user := range users {
+		step := steps.ListUnfetchedOf(user).Labeled("See how to save or delete them")
+		own := slices.DeleteFunc(slices.Clone(list.Results), func(r wire.UnfetchedResults) bool { return r.User != user })
+		if len(own) > 0 {
+			a.warn(suggest.Textf("%s leaves %s, which rc keeps until they are deleted", user, job.UnfetchedText(own)).With(step))
+		} else if incomplete && len(users) == 1 {
+			a.warn(suggest.Textf("%s may have unfetched results on a host that has not listed them", user).With(step))
+		}
+	}
 }
 
 func (v *filesCmd) deleteUnfetched(a *app, cluster job.Cluster, q job.UnfetchedQuery, list *wire.UnfetchedList) error {

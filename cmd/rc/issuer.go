@@ -120,6 +120,7 @@ func (v *issuerRmCmd) warnOfVolumes(a *app, c *client.Client) {
 	}
 	if len(users) > 0 {
 		a.warnOfUserVolumes(c, users...)
+		a.warnOfUserResults(c, users...)
 	}
 }
 

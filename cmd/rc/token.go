@@ -166,6 +166,7 @@ func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {
 	// Volumes come last, because listing them waits for the hosts.
 	if user != "" {
 		a.warnOfUserVolumes(c, user)
+		a.warnOfUserResults(c, user)
 	}
 	if host := admin.HostWithoutTokens(tokens, v.Token); host != "" {
 		a.warnOfHostVolumes(c, host, revokedInventoryTimeout)

@@ -19,7 +19,7 @@ import (
 )
 
 // waiting returns why a job waits, or nil if it does not.
-func (v *view) waiting(job *model.Job) *wire.Waiting {
+func (v *view) waiting(who auth.Identity, job *model.Job) *wire.Waiting {
 	if !job.Phase().Queued() {
 		return nil
 	}
@@ -28,14 +28,14 @@ func (v *view) waiting(job *model.Job) *wire.Waiting {
 	if reasons == nil {
 		return nil
 	}
-	out := &wire.Waiting{Reasons: wireReasons(reasons), ExpectedStart: v.wireStart(start)}
+	out := &wire.Waiting{Reasons: wireReasons(who, reasons), ExpectedStart: v.wireStart(start)}
 	v.setSince(out.Reasons, job)
 	return out
 }
 
 // waitingSeenBy is like waiting, but names the job's volumes if the caller (who) owns the job.
 func (v *view) waitingSeenBy(who auth.Identity, job *model.Job) *wire.Waiting {
-	out := v.waiting(job)
+	out := v.waiting(who, job)
 	if out == nil || !job.OwnedBy(who.Scope, "") {
 		return out
 	}
@@ -127,11 +127,11 @@ func (v *view) wireStart(s fsm.Start) wire.ExpectedStart {
 	return out
 }
 
-func wireReasons(reasons []fsm.WaitReason) []wire.WaitReason {
+func wireReasons(who auth.Identity, reasons []fsm.WaitReason) []wire.WaitReason {
 	var out []wire.WaitReason
 	for _, r := range reasons {
 		one := wire.WaitReason{
-			Code: string(r.Code), Message: r.Message, MoreDevices: r.More,
+			Code: string(r.Code), Message: r.Message + unfetchedAdvice(who, r.Unfetched), MoreDevices: r.More,
 			JobsAhead:         r.Ahead,
 			MaxRuntimeSeconds: r.RuntimeS, LargestCeilingSeconds: r.LargestS,
 			Labels: r.Keys,
@@ -189,7 +189,7 @@ func (v *view) explain(r *http.Request, who auth.Identity) (any, error) {
 		if slices.ContainsFunc([]string{"max_runtime_seconds", "count", "hosts", "memory_bytes", "cpus", "preemptible", "secrets", "setup"}, query.Has) {
 			return nil, badRequest("max_runtime_seconds, count, hosts, memory_bytes, cpus, preemptible, secrets and setup are not possible with job; omit them, or use selector")
 		}
-		return v.explainJob(id, advice)
+		return v.explainJob(who, id, advice)
 	}
 	after, err := v.dependencies(query)
 	if err != nil {
@@ -228,7 +228,7 @@ func (v *view) explain(r *http.Request, who auth.Identity) (any, error) {
 	if err != nil { // an invalid selector is the only possible error
 		return nil, refuse(string(command.BadSelector), "%v", err).with(steps.ListDevices)
 	}
-	out := v.wireExplain(e, &model.Job{JobSpec: spec, Identity: who.Scope})
+	out := v.wireExplain(who, e, &model.Job{JobSpec: spec, Identity: who.Scope})
 	out.Selector, out.MaxRuntimeSeconds = text, runtime
 	if vram == 0 && !noGPU && max(count, hosts) <= 1 {
 		out.Parts = v.partsWithLabels(spec.Selector)
@@ -252,7 +252,7 @@ func (v *view) partsWithLabels(text string) (ids []string) {
 	return ids
 }
 
-func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
+func (v *view) explainJob(who auth.Identity, id string, advice adviceRequest) (any, error) {
 	job, err := v.job(id)
 	if err != nil {
 		return nil, err
@@ -264,7 +264,7 @@ func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := v.wireExplain(e, job)
+	out := v.wireExplain(who, e, job)
 	v.setSince(out.Reasons, job)
 	out.JobID, out.Selector, out.DeviceID = job.ID(), model.WithoutProtocol(job.Selector), job.Pinned
 	if job.RuntimeRequested {
@@ -274,7 +274,7 @@ func (v *view) explainJob(id string, advice adviceRequest) (any, error) {
 	return out, nil
 }
 
-func (v *view) wireExplain(e fsm.Explanation, job *model.Job) wire.Explain {
+func (v *view) wireExplain(who auth.Identity, e fsm.Explanation, job *model.Job) wire.Explain {
 	out := wire.Explain{
 		Matching:      append([]string{}, e.Matching...),
 		Free:          append([]string{}, e.Free...),
@@ -283,7 +283,7 @@ func (v *view) wireExplain(e fsm.Explanation, job *model.Job) wire.Explain {
 		Tolerating:    append([]string{}, e.Tolerating...),
 		Devices:       []wire.ExplainedDevice{},
 		MoreDevices:   e.More,
-		Reasons:       wireReasons(e.Reasons),
+		Reasons:       wireReasons(who, e.Reasons),
 		ExpectedStart: v.wireStart(e.Start),
 	}
 	out.Availability = make(map[string]wire.Availability, len(e.Matching))

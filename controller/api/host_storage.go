@@ -68,7 +68,7 @@ func (v *view) hostStorage(a *model.Agent, report *wire.StorageReport) wire.Host
 			disks[i].Usage[k].MeasuredAt = u.MeasuredAt.UTC()
 		}
 	}
-	return wire.HostStorage{Host: a.Host, State: wire.StorageReported, Disks: disks}
+	return wire.HostStorage{Host: a.Host, State: wire.StorageReported, Disks: disks, PausedUsers: v.PausedUsers(a.Host)}
 }
 
 // diskWarning returns a warning if the submitter of j is filling a disk, or "". Jobs that only

@@ -24,7 +24,7 @@ func TestStorageIsUnknownUntilAHostReportsIt(t *testing.T) {
 		}
 		wantSame(t, get(), unknown(wire.StoragePending))
 
-		usage := []wire.StorageUse{{User: "ann", VolumeBytes: 90, ResultBytes: 2, EnvironmentBytes: 1, MeasuredAt: time.Unix(1e9, 0).UTC()}}
+		usage := []wire.StorageUse{{User: "ann", VolumeBytes: 90, ResultBytes: 2, EnvironmentBytes: 1, UnfetchedBytes: 1, ReclaimableBytes: 1, MeasuredAt: time.Unix(1e9, 0).UTC()}}
 		job := wire.DiskJob{JobID: "j-7", User: "bob", Bytes: 8}
 		jobs := &wire.DiskJobs{Jobs: 1, Bytes: 8, Largest: []wire.DiskJob{job}}
 		disks := []wire.Disk{{

@@ -220,7 +220,7 @@ func callerOnHost(host, caller string) *model.Job {
 func (v *view) describeDirectory(host string, dir wire.HostDirectory) wire.UnfetchedResults {
 	out := wire.UnfetchedResults{
 		JobID: model.JobID(dir.Directory), Kind: wire.UnfetchedNotInHistory, Host: host, User: dir.Submitter,
-		Bytes: dir.Bytes, AgeSeconds: max(dir.AgeMS, 0) / 1000, InUse: dir.InUse,
+		Bytes: dir.Bytes, AgeSeconds: max(dir.AgeMS, 0) / 1000, InUse: dir.InUse, Path: dir.Path,
 	}
 	if dir.Lease != 0 {
 		out.LeaseID = model.LeaseID(dir.Lease)

@@ -42,7 +42,7 @@ func serveUnfetched(conn net.Conn, order wire.UnfetchedOrder) {
 			{Directory: 90, Lease: 7, Owner: keyOfUser("ann"), Submitter: "ann", Bytes: 300},
 		}},
 		{State: wire.InventoryComplete, Directories: []wire.HostDirectory{
-			{Directory: 91, Owner: keyOfUser("bob"), Submitter: "bob", Bytes: 200},
+			{Directory: 91, Path: "/var/lib/rc-agent-files/j-91", Owner: keyOfUser("bob"), Submitter: "bob", Bytes: 200},
 			{Directory: 92, Owner: model.OwnerKey("shared", "ann"), Submitter: "ann", Bytes: 20},
 			{Directory: 93, Bytes: 10, OtherCluster: true},
 		}},

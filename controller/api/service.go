@@ -299,7 +299,8 @@ func (v *view) wireService(who auth.Identity, s *model.Service) wire.Service {
 	if text := v.lentText(job); text != "" {
 		out.Warnings = append(out.Warnings, text)
 	}
-	if v.onUnreachableHost(job) && s.State.HasJob() {
+	out.NoContact = v.onUnreachableHost(job) && s.State.HasJob()
+	if out.NoContact {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("there is no contact with host %s; if that continues, a new job replaces %s", job.Host, job.ID()))
 	}
 	return out

@@ -225,7 +225,7 @@ func (c gatewayCluster) Outlook(job *model.Job) (why string, start time.Duration
 	if err != nil || v.Job(job.Number) == nil {
 		return "", 0
 	}
-	waiting := v.waiting(v.Job(job.Number))
+	waiting := v.waiting(auth.Identity{}, v.Job(job.Number))
 	if waiting == nil || len(waiting.Reasons) == 0 {
 		return "", 0
 	}

@@ -297,3 +297,18 @@ func TestACallerCanOnlyLogIn(t *testing.T) {
 		}
 	})
 }
+
+func TestAReadyServiceOnAnUnreachableHostHasNoContact(t *testing.T) {
+	withServices(t, func(t *testing.T, c *cluster, n *node) {
+		n.setService(clientToken, "qwen", "")
+		c.start(1)
+		c.reportReady(1, "127.0.0.1:20001")
+		const silence = 40 * time.Second // less than it takes to replace the job
+		c.advance(silence)
+		c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{
+			{Host: "box", Instance: "agent-1", SilenceMS: silence.Milliseconds(), DetachedMS: silence.Milliseconds()},
+		}})
+		s := n.shownService()
+		wantSame(t, s.StateText(), "ready (no contact)")
+	})
+}

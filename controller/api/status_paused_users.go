@@ -1,16 +1,19 @@
 package api
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"rcd/controller/api/auth"
+	"rcd/internal/text/steps"
 	"rcd/model"
 	"rcd/wire"
 )
 
 // pausedUserProblems returns a problem for each user whose jobs some reachable hosts do not take,
-// because the user's unfetched results fill their disks.
-func (v *view) pausedUserProblems() (out []wire.Problem) {
+// because of the user's unfetched results. The users who have the most on some host come first.
+func (v *view) pausedUserProblems() []wire.Problem {
 	hosts := map[string][]string{} // by user
 	for _, a := range v.Agents() {
 		if a.Silent {
@@ -20,15 +23,48 @@ func (v *view) pausedUserProblems() (out []wire.Problem) {
 			hosts[user] = append(hosts[user], a.Host)
 		}
 	}
+	var largest, others []wire.Problem
 	for _, user := range slices.Sorted(maps.Keys(hosts)) {
 		names := hosts[user]
-		p := wire.Problem{Code: wire.ProblemUserPaused, Subject: user, Hosts: model.ListHosts(names...), Command: "rc files --unfetched"}
+		p := wire.Problem{Code: wire.ProblemUserPaused, Subject: user, Hosts: model.ListHosts(names...), Command: steps.ListUnfetchedOf(user).Command()}
 		disks := "the disks of " + firstNamed(names)
 		if len(names) == 1 {
 			disks, p.Host = "the disk of "+names[0], names[0]
 		}
-		out = append(out, stated(p, user+"'s unfetched results fill "+disks,
-			", so "+user+"'s jobs with files do not start there until "+user+" fetches or deletes some"))
+		hasMost := func(host string) bool { return cmp.Or(v.MostUnfetched(host), user) == user }
+		if slices.ContainsFunc(names, hasMost) {
+			largest = append(largest, stated(p, user+"'s unfetched results fill "+disks,
+				", so "+user+"'s jobs with files do not start there until "+user+" fetches or deletes some"))
+			continue
+		}
+		others = append(others, stated(p, user+"'s jobs with files do not start on "+firstNamed(names),
+			", because "+user+"'s unfetched results exceed the space that "+v.MostUnfetched(names[0])+"'s have left"))
 	}
-	return out
+	return append(largest, others...)
+}
+
+// mayListUnfetched reports whether steps.ListUnfetchedOf(user) can work for a caller. A token without a
+// name may be anybody's.
+func mayListUnfetched(who auth.Identity, user string) bool {
+	return who.Role == model.RoleAdmin || (who.Role == model.RoleClient && submitterOf(who, user) == user)
+}
+
+// omitForbiddenLists removes the commands of paused users that the caller may not run.
+func omitForbiddenLists(problems []wire.Problem, who auth.Identity) {
+	for i, p := range problems {
+		if p.Code == wire.ProblemUserPaused && !mayListUnfetched(who, p.Subject) {
+			problems[i].Command = ""
+		}
+	}
+}
+
+// unfetchedAdvice returns the end of a wait reason: the command for the first of the users whose
+// results the caller may list. It returns "" if there is none.
+func unfetchedAdvice(who auth.Identity, users []string) string {
+	for _, user := range users {
+		if mayListUnfetched(who, user) {
+			return " (to list " + user + "'s results: " + steps.ListUnfetchedOf(user).Command() + ")" // a period would join the name
+		}
+	}
+	return ""
 }

@@ -114,6 +114,8 @@ func linkOf(p wire.Problem) string {
 		return rackLink(p.Rack)
 	case p.Code == wire.AlarmHostDisk, p.Code == wire.AlarmDiskSpace:
 		return "/storage"
+	case p.Code == wire.ProblemUserPaused:
+		return "/storage#unfetched"
 	case p.Service != "":
 		return pathOf("services", p.Service)
 	case p.Host != "":

@@ -22,3 +22,22 @@ func TestAnUnknownTimeOfContactIsNotShown(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesSayWhenAServiceCannotBeCalled(t *testing.T) {
+	for _, c := range []struct{ hostAway, noLeader bool }{{true, false}, {false, true}, {false, false}} {
+		s := wire.Service{Name: "qwen", State: "ready", Job: "j-1", JobState: "running", NoContact: c.hostAway}
+		bodies := lab(1, 1, 1)
+		bodies["/v1/services"], bodies["/v1/services/qwen"] = wire.ServiceList{Services: []wire.Service{s}}, s
+		want := []string{`good">ready<`, "!cannot be called"}
+		if c.hostAway || c.noLeader {
+			want = []string{`warn">ready (no contact)<`, "cannot be called"}
+		}
+		if c.noLeader {
+			bodies["/v1/raft/status"] = wire.RaftStatus{Node: "c1"}
+		}
+		b := open(t, &fakeAPI{bodies: bodies, noLeader: c.noLeader}, false)
+		for _, path := range []string{"/", "/services", "/services/qwen"} {
+			b.shows(path, 200, want...)
+		}
+	}
+}

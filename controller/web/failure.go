@@ -52,9 +52,9 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 		p.Text = "Running jobs continue. Try again later, or run rc status to see the progress."
 	case isOutage && outage.Code() == wire.CodeNoLeader:
 		status, p.Title = http.StatusServiceUnavailable, "The cluster has no leader"
-		p.Text = whyNoLeader(outage) + ". Running jobs are not affected. For details, run rc status."
+		p.Text = whyNoLeader(outage) + ". Running jobs are not affected, but services cannot be called. For details, run rc status."
 	case errors.Is(err, errLeaderless):
-		status, p.Title, p.Text = http.StatusServiceUnavailable, "The cluster has no leader", "Running jobs are not affected."
+		status, p.Title, p.Text = http.StatusServiceUnavailable, "The cluster has no leader", "Running jobs are not affected, but services cannot be called."
 	case errors.Is(err, turns.ErrBusy), isOutage && outage.Code() == wire.CodeOverloaded:
 		status, p.Title = http.StatusServiceUnavailable, "The controller is busy"
 		p.Text = "It is receiving more requests than it can serve. Try again in a few seconds. Running jobs are not affected."

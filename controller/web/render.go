@@ -89,6 +89,7 @@ var functions = template.FuncMap{
 
 	"shares":       sharesOf,
 	"serviceClass": serviceClass,
+	"noContact":    withoutContact,
 	"words":        shortWords,
 	"wholeWords":   wholeWords,
 	"fromScore":    textfmt.FromScore,

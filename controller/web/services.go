@@ -24,7 +24,30 @@ type servicePage struct {
 
 func (v *visit) services() (any, error) {
 	v.title = "Services"
-	return v.Services(v.ctx)
+	return v.listServices(v.ctx)
+}
+
+func (v *visit) listServices(ctx context.Context) ([]wire.Service, error) {
+	all, err := v.Services(ctx)
+	for i := range all {
+		v.noteOutage(&all[i])
+	}
+	return all, err
+}
+
+// noteOutage marks a ready service on a page that shows the last known state, because calls need a leader.
+func (v *visit) noteOutage(s *wire.Service) {
+	s.NoContact = s.NoContact || (v.stale && s.Is(model.ServiceReady))
+}
+
+// withoutContact returns the names of the services that cannot be called because of an outage.
+func withoutContact(all []wire.Service) (names []string) {
+	for _, s := range all {
+		if s.NoContact {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 func (v *visit) service() (any, error) {
@@ -33,6 +56,7 @@ func (v *visit) service() (any, error) {
 		return nil, err
 	}
 	v.title = s.Name
+	v.noteOutage(s)
 	owner := v.name == s.Owner && (v.admin() || v.me.Role == model.RoleClient.String())
 	p := servicePage{Service: s, URL: v.addressOf(s)}
 	if !v.stale {
@@ -68,7 +92,7 @@ func serviceClass(s *wire.Service) string {
 	switch {
 	case s.Is(model.ServiceFailed):
 		return "bad"
-	case s.Is(model.ServiceRestarting), s.Unready != "":
+	case s.Is(model.ServiceRestarting), s.Unready != "", s.NoContact:
 		return "warn"
 	case s.Is(model.ServiceReady):
 		return "good"
@@ -79,7 +103,7 @@ func serviceClass(s *wire.Service) string {
 // overviewServices returns the first services that are not stopped, and how many services it leaves out. It returns
 // none after an error, because the overview is useful without them.
 func (v *visit) overviewServices(ctx context.Context) (first []wire.Service, more int) {
-	all, _ := v.Services(ctx)
+	all, _ := v.listServices(ctx)
 	total := len(all)
 	all = slices.DeleteFunc(all, func(s wire.Service) bool { return s.Is(model.ServiceStopped) })
 	first = all[:min(len(all), servicesOnOverview)]

@@ -14,6 +14,8 @@ const usersPerDisk = 3
 type storagePage struct {
 	Hosts []hostDisks // first those with a low disk, then those whose disks are unknown
 	Users storageUsers
+	// Unfetched has the users with unfetched results, largest first.
+	Unfetched []unfetchedUser
 }
 
 // hostDisks contains the disks of a host, or why they are unknown.
@@ -25,12 +27,28 @@ type hostDisks struct {
 }
 
 // disk adds what pages show to a disk.
-type disk struct{ wire.Disk }
+type disk struct {
+	wire.Disk
+	paused []string // the users that its host pauses
+}
 
 // storageUsers is a table of usage by user and kind.
 type storageUsers struct {
-	Rows    []wire.StorageUse
+	Rows    []storageRow
 	Partial bool // the sizes are lower bounds
+}
+
+// storageRow is the usage of one user.
+type storageRow struct {
+	wire.StorageUse
+	Paused bool
+}
+
+func storageRows(usage []wire.StorageUse, paused []string) (rows []storageRow) {
+	for _, u := range wire.RankStorageUse(usage) {
+		rows = append(rows, storageRow{u, u.UnfetchedBytes > 0 && slices.Contains(paused, u.User)})
+	}
+	return rows
 }
 
 func (v *visit) storage() (any, error) {
@@ -39,10 +57,13 @@ func (v *visit) storage() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := storagePage{Users: storageUsers{s.Users, s.Partial}}
+	p := storagePage{Unfetched: v.unfetchedUsers(s.Hosts)}
+	var paused []string
 	for _, h := range s.Hosts {
 		p.Hosts = append(p.Hosts, disksOf(h))
+		paused = append(paused, h.PausedUsers...)
 	}
+	p.Users = storageUsers{storageRows(s.Users, paused), s.Partial}
 	slices.SortStableFunc(p.Hosts, func(a, b hostDisks) int { return b.urgency() - a.urgency() })
 	return p, nil
 }
@@ -66,7 +87,7 @@ func disksOf(h wire.HostStorage) hostDisks {
 		shown.Unknown = "the host has not reported its disks yet"
 	default:
 		for _, d := range h.Disks {
-			shown.Disks = append(shown.Disks, disk{d})
+			shown.Disks = append(shown.Disks, disk{d, h.PausedUsers})
 		}
 	}
 	return shown
@@ -86,10 +107,10 @@ func (h hostDisks) urgency() int {
 func (d disk) UsedPercent() int64 { return percent(d.Space.Bytes-d.Space.FreeBytes, d.Space.Bytes) }
 
 // Largest returns the users who store the most on a disk.
-func (d disk) Largest() []wire.StorageUse { return d.Usage[:min(len(d.Usage), usersPerDisk)] }
+func (d disk) Largest() []storageRow { return d.Users().Rows[:min(len(d.Usage), usersPerDisk)] }
 
 // Users returns all the usage of a disk.
-func (d disk) Users() storageUsers { return storageUsers{d.Usage, d.Partial} }
+func (d disk) Users() storageUsers { return storageUsers{storageRows(d.Usage, d.paused), d.Partial} }
 
 // hostRow is a host together with any disk trouble, which the host's state does not show.
 type hostRow struct {

@@ -61,3 +61,34 @@ func TestAFullDiskIsShownBesideTheStateOfItsHost(t *testing.T) {
 		b.shows(path, 200, `!warn">ready<`, "!>disk full<", "!>disk low<")
 	}
 }
+
+func TestStorageShowsUnfetchedResultsWithTheCommandsOfTheVisitor(t *testing.T) {
+	usage := []wire.StorageUse{
+		{User: "ann", ResultBytes: 60e6, ReclaimableBytes: 60e6, MeasuredAt: now},
+		{User: "bob", ResultBytes: 20e6, UnfetchedBytes: 20e6, MeasuredAt: now},
+	}
+	bodies := lab(1, 1, 1)
+	bodies["/v1/storage"] = wire.Storage{Users: usage, Hosts: []wire.HostStorage{{
+		Host: "box0", State: wire.StorageReported, PausedUsers: []string{"bob"}, Disks: []wire.Disk{{Mount: "/data", Usage: usage}},
+	}}}
+	b := open(t, &fakeAPI{bodies: bodies}, false)
+	b.reads(map[string][]string{
+		"/storage":    {"bob paused 20.0 MB (20.0 MB unfetched) ann 60.0 MB", "box0 /data 20.0 MB", "Measured bob paused"},
+		"/hosts/box0": {"Measured bob paused 20.0 MB 0 B 20.0 MB 20.0 MB"},
+		"/users/bob":  {"bob 20.0 MB paused"},
+		"/users/ann":  {"!Unfetched"},
+	})
+	const list, fetch, remove = "rc files --unfetched --user bob<", "rc fetch $(rc files --unfetched --user bob -o name)", "--user bob --delete"
+	for _, c := range []struct {
+		who  wire.Whoami
+		want []string
+	}{
+		{wire.Whoami{Role: "client", Name: "bob"}, []string{list, fetch, remove}},
+		{wire.Whoami{Role: "admin", Name: "ann"}, []string{list, "!rc fetch", remove}},
+		{wire.Whoami{Role: "client", Name: "ann"}, []string{"Ask bob", "!rc files"}},
+		{wire.Whoami{Role: "viewer", Name: "bob"}, []string{"!rc files"}},
+	} {
+		bodies["/v1/whoami"] = c.who
+		b.shows("/storage", 200, c.want...)
+	}
+}

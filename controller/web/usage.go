@@ -19,6 +19,8 @@ type userPage struct {
 	// Max is the hard limit, or nil, and Counted the devices that count for it.
 	Max     *int64
 	Counted int64
+
+	Unfetched []unfetchedUser // at most one
 }
 
 func (v *visit) user() (any, error) {
@@ -38,6 +40,7 @@ func (v *visit) user() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.Unfetched = v.unfetchedOf(name)
 	for _, row := range usage.Rows {
 		if row.Name == name {
 			p.Use = row

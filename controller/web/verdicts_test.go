@@ -58,6 +58,7 @@ func TestTheClusterPageStatesWhyAControllerDoesNotWork(t *testing.T) {
 func TestPagesStateAServiceAsTheCLIDoes(t *testing.T) {
 	for want, s := range map[string]wire.Service{
 		`warn">ready (probes fail)<`: {State: "ready", JobState: "running", Unready: "/health returns 500"},
+		`warn">ready (no contact)<`:  {State: "ready", JobState: "running", NoContact: true},
 		`good">ready<`:               {State: "ready", JobState: "running"},
 		`plain">starting (queued)<`:  {State: "starting", JobState: "queued"},
 		`plain">starting (loading)<`: {State: "starting", JobState: "running"},

@@ -17,7 +17,7 @@ func (l *lab) Storage(context.Context, []string) map[string]*wire.StorageReport 
 		data := wire.Disk{Mount: "/data", Holds: []string{wire.HoldsResults, wire.HoldsEnvironments, wire.HoldsVolumes}, Space: &wire.DiskSpace{Bytes: 3840 * gigabyte, FreeBytes: 3640 * gigabyte}}
 		for k, user := range []string{"nlp-research", "vision", "ann", "speech", ""} {
 			share := gigabyte / scale >> k
-			use := wire.StorageUse{User: user, VolumeBytes: 1490 * share, ResultBytes: 250 * share, EnvironmentBytes: 42 * share, MeasuredAt: time.Now().Add(-4 * time.Minute)}
+			use := wire.StorageUse{User: user, VolumeBytes: 1490 * share, ResultBytes: 250 * share, UnfetchedBytes: 180 * share, EnvironmentBytes: 42 * share, MeasuredAt: time.Now().Add(-4 * time.Minute)}
 			data.Usage = append(data.Usage, use)
 			data.Space.FreeBytes -= use.Bytes()
 		}

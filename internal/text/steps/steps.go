@@ -44,3 +44,14 @@ func ShowJob(id string) suggest.Step { return suggest.RC("Show the job", "descri
 
 // ListMembers returns the step that lists the jobs of an array.
 func ListMembers(array string) suggest.Step { return suggest.RC("List its members", "jobs", array) }
+
+// ListUnfetchedOf returns the step that lists a user's unfetched results. It works for that user and
+// for administrators, and its output says how each of them can save the results.
+func ListUnfetchedOf(user string) suggest.Step {
+	return suggest.RC("List them", "files", "--unfetched", "--user", user)
+}
+
+// DeleteUnfetchedOf returns the step that deletes the results in that list, after a confirmation.
+func DeleteUnfetchedOf(user string) suggest.Step {
+	return suggest.RC("Delete them", "files", "--unfetched", "--user", user, "--delete")
+}
