@@ -9,15 +9,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"rcd/wire"
 )
-
-// ownAccounts gives a host its own /etc, in which useradd puts home directories into its own /tmp.
-const ownAccounts = `cp -a /etc /tmp/etc && echo HOME=/tmp/homes >/tmp/etc/default/useradd && mount --bind /tmp/etc /etc`
 
 // startPerUser starts a cluster whose hosts have one device each and run_as: per-user, after a script on each.
 func startPerUser(t *testing.T, script string, more ...string) *Cluster {
@@ -34,42 +30,13 @@ func startPerUserWith(t *testing.T, options Options, script string, more ...stri
 	for i, name := range more {
 		c.AddHost(name, i+2)
 	}
-	if err := os.Chmod(filepath.Dir(bin.RCD), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for _, host := range c.Hosts {
-		if host.mounts == nil {
-			t.Fatalf("%s would create accounts on this machine", host.ID)
-		}
-		c.onHost(host, ownAccounts+" && "+script)
-		c.reconfigure(host, "run_as: 0", "run_as: per-user")
-	}
+	c.UsePrivateAccounts(script)
 	return c
 }
 
-// onHost runs a script as root on a host, and returns its output.
 func (c *Cluster) onHost(host *Proc, script string) string {
 	c.t.Helper()
-	out, err := host.output(exec.Command("sh", "-ec", "PATH=$PATH:/usr/sbin; "+script))
-	if err != nil {
-		c.t.Fatalf("%s: %v\n%s", script, err, out)
-	}
-	return strings.TrimSpace(string(out))
-}
-
-// reconfigure replaces a text in the configuration of a host, and restarts its agent.
-func (c *Cluster) reconfigure(host *Proc, from, to string) {
-	c.t.Helper()
-	config := filepath.Join(c.Dir, host.ID+".yaml")
-	text, err := os.ReadFile(config)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	host.End(syscall.SIGTERM)
-	if err := os.WriteFile(config, []byte(strings.Replace(string(text), from, to, 1)), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
-	host.Start(c.t)
+	return c.OnHost(host, script)
 }
 
 // awaitAccounts waits until each host reports these kinds of accounts.
