@@ -67,6 +67,15 @@ func TestBackupKeepsTheFilesOfACheckpointTogether(t *testing.T) {
 	p.has("out/config.json:mine out/model.pt:mine")
 }
 
+func TestBackupPrefersTheRunWithTheNewestModel(t *testing.T) {
+	p := newMirror(t)
+	long, quick := p.start(100, "out/best.pt", "real", "out/last.pt", "real"), p.start(50, "out/best.pt", "toy", "out/last.pt", "toy")
+	quick.fetch()
+	earlyBest := func(t *transfer) { t.results[1].Modified = quick.job.SubmittedAt.Add(-time.Second) }
+	p.wantDisplaced(long.fetch(backedUp, earlyBest), "out/last.pt", "toy")
+	p.has("out/best.pt:real out/last.pt:real")
+}
+
 func TestResultsThatALaterJobSupersedesCauseNoWarning(t *testing.T) {
 	p := newMirror(t)
 	first, second := p.start(1, "out/last.pt", "1"), p.start(2, "out/last.pt", "2")

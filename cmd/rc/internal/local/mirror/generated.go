@@ -93,13 +93,18 @@ func (r *Record) ChangesAside(j Job) (changes map[string]time.Time, sizes map[st
 	return changes, sizes
 }
 
-// IsSuperseded reports whether a job was continued, or the project has a newer version of one of its
-// models from another job. changes has the modification times of the job's files.
+// IsSuperseded reports whether a job was continued, or another job has replaced one of its models
+// after it wrote the last. changes has the modification times of the job's files.
 func (r *Record) IsSuperseded(j Job, changes map[string]time.Time) bool {
+	var own, others int64
 	for name, modified := range changes {
-		if o := r.Outputs[name]; checkpoint.HasModelExtension(name) && !modified.IsZero() && o.By != j && o.Modified > modified.UnixNano() {
-			return true
+		if !checkpoint.HasModelExtension(name) || modified.IsZero() {
+			continue
+		}
+		own = max(own, modified.UnixNano())
+		if o := r.Outputs[name]; o.By != j {
+			others = max(others, o.Modified)
 		}
 	}
-	return r.Jobs[j].Continued
+	return others > own || r.Jobs[j].Continued
 }
