@@ -93,10 +93,7 @@ func (v *fetchCmd) fetchOne(a *app, c *client.Client, show *meter) error {
 	case failure.HasCode(err, wire.CodeNotFound) && describe.JobID.MatchString(v.Job) && v.takesAll():
 		return v.fetchUnfetched(a, c, show, err)
 	case isUnknown && describe.IsArrayID(v.Job) && v.takesAll():
-		if found, failed := v.fetchLeftovers(a, c, show, v.Job); found {
-			return v.failed(a, v.Job, failed)
-		}
-		return err
+		return failure.NotFound(failure.Of(err).Message.Text, suggest.RC("List the results that hosts still have", "files", "--unfetched"))
 	case err != nil:
 		return err
 	}
@@ -108,8 +105,7 @@ func (v *fetchCmd) fetchOne(a *app, c *client.Client, show *meter) error {
 	a.reportAndSummarize(report, err)
 	mayHaveMore := v.hasLeftovers || (report != nil && report.MayHaveLeftovers)
 	if mayHaveMore && v.takesAll() && !a.interrupted() {
-		_, failed := v.fetchLeftovers(a, c, show, f.ID())
-		err = cmp.Or(err, failed)
+		err = cmp.Or(err, v.fetchLeftovers(a, c, show, f.ID()))
 	}
 	return v.failed(a, f.ID(), err)
 }

@@ -46,6 +46,9 @@ func (v *fetchCmd) fetchSeveral(a *app, c *client.Client, show *meter, ids []str
 			return err
 		}
 		unfetched = list.Results
+		if err := restoreArrays(a, c, unfetched); err != nil {
+			return err
+		}
 	}
 	for _, id := range withWholeArrays(ids, unfetched) {
 		one.Job, one.hasLeftovers = id, slices.ContainsFunc(unfetched, func(r wire.UnfetchedResults) bool {
@@ -68,6 +71,37 @@ func (v *fetchCmd) fetchSeveral(a *app, c *client.Client, show *meter, ids []str
 	return nil
 }
 
+// restoreArrays sets the Array of the members that have left the history, if others in rows still name it.
+func restoreArrays(a *app, c *client.Client, rows []wire.UnfetchedResults) error {
+	seen := map[string]bool{"": true}
+	for _, r := range rows {
+		if seen[r.Array] {
+			continue
+		}
+		seen[r.Array] = true
+		isMember, err := membersOf(a, c, r.Array)
+		if err != nil {
+			return err
+		}
+		for i := range rows {
+			if rows[i].Kind == wire.UnfetchedNotInHistory && isMember(rows[i].JobID) {
+				rows[i].Array = r.Array
+			}
+		}
+	}
+	return nil
+}
+
+// membersOf returns a function that reports whether a job belongs to an array, whose members have consecutive numbers.
+func membersOf(a *app, c *client.Client, id string) (func(jobID string) bool, error) {
+	first, _ := model.ParseArrayID(id)
+	array, err := c.Array(a.ctx, id)
+	return func(jobID string) bool {
+		number, _ := model.ParseJobID(jobID)
+		return number >= first && number < first+uint64(array.Size)
+	}, err
+}
+
 // withWholeArrays replaces the members of an array with its ID if ids has all that are unfetched. Fetched
 // one by one, members would compete for the same paths in the project.
 func withWholeArrays(ids []string, unfetched []wire.UnfetchedResults) (merged []string) {
@@ -88,24 +122,20 @@ func withWholeArrays(ids []string, unfetched []wire.UnfetchedResults) (merged []
 }
 
 // fetchLeftovers downloads what an ordinary fetch of a job or array omits, although the hosts count it as
-// unfetched: earlier attempts, and members that have left the history. It reports whether there were any.
-func (v *fetchCmd) fetchLeftovers(a *app, c *client.Client, show *meter, id string) (found bool, _ error) {
+// unfetched: earlier attempts, and members that have left the history.
+func (v *fetchCmd) fetchLeftovers(a *app, c *client.Client, show *meter, id string) (failed error) {
 	query, inArray := job.UnfetchedQuery{ID: id}, ""
 	isExpiredMember := func(string) bool { return false }
-	if first, isArray := model.ParseArrayID(id); isArray {
-		array, err := c.Array(a.ctx, id)
-		if err != nil {
-			return false, err
+	if describe.IsArrayID(id) {
+		var err error
+		if isExpiredMember, err = membersOf(a, c, id); err != nil {
+			return err
 		}
 		query, inArray = job.UnfetchedQuery{}, id
-		isExpiredMember = func(member string) bool {
-			number, _ := model.ParseJobID(member)
-			return number >= first && number < first+uint64(array.Size)
-		}
 	}
 	list, err := a.cluster(c).Unfetched(a.ctx, query)
 	if err != nil {
-		return false, err
+		return err
 	}
 	byJob := map[string][]wire.UnfetchedResults{}
 	var order []string
@@ -116,14 +146,18 @@ func (v *fetchCmd) fetchLeftovers(a *app, c *client.Client, show *meter, id stri
 		}
 	}
 	for _, member := range slices.Compact(slices.Sorted(slices.Values(order))) {
-		if err := v.fetchDirectories(a, c, show, byJob[member], inArray); err != nil {
-			return true, err
+		if !a.interrupted() {
+			failed = cmp.Or(failed, v.fetchDirectories(a, c, show, byJob[member], inArray))
 		}
 	}
 	if at := slices.IndexFunc(list.Hosts, func(h wire.UnfetchedHost) bool { return h.State != wire.InventoryComplete }); at >= 0 {
-		a.warnOfFetch(suggest.Texts([]string{fmt.Sprintf("host %s may have more results of %s: %s", list.Hosts[at].Host, id, list.Hosts[at].Message)}), nil)
+		text := fmt.Sprintf("host %s may have more results of %s: %s", list.Hosts[at].Host, id, list.Hosts[at].Message)
+		if inArray != "" {
+			return cmp.Or[error](failed, &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: text})
+		}
+		a.warnOfFetch([]suggest.Message{suggest.Text(text)}, nil) // the job's final results are complete
 	}
-	return order != nil, nil
+	return failed
 }
 
 // fetchDirectories downloads the directories of one job to the current directory, or to that of its array.

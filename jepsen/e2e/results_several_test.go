@@ -24,6 +24,7 @@ func TestOneFetchDownloadsEverythingThatIsUnfetched(t *testing.T) {
 	u.awaitUnfetched("")
 
 	array = u.finished(sweep)
+	forget("2", "j-"+strings.TrimPrefix(array, "a-"))
 	first, second := u.finished("sh -c 'echo 1 >one'"), u.finished("sh -c 'echo 2 >two'")
 	u.says(3, "rc fetch j-999 "+first, `could not fetch j-999`)
 	u.wants("cat one", "1")
