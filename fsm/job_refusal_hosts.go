@@ -44,10 +44,10 @@ func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache ho
 	for _, r := range j.RefusedBy {
 		causes = append(causes, hostCause{r.Host, r.Text()})
 	}
-	if len(causes) >= maxRefusalsOf(j) {
+	if len(causes) >= j.RefusalLimit() {
 		return listCauses(fmt.Sprintf("refused by %d hosts", len(causes)), causes)
 	}
-	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), maxRefusalsOf(j), scheduler.Runtime(j), j.Needs(),
+	request := hostRequest{j.Pinned, j.Selector, j.PerHost(), int(max(j.Hosts, 1)), j.RefusalLimit(), scheduler.Runtime(j), j.Needs(),
 		j.FetchFrom() != "", j.Preemptible, j.MayBorrow(), j.Submitter, j.Account()}
 	found := cache[request]
 	if found == nil {
@@ -74,22 +74,11 @@ func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache ho
 	return listCauses("no host can start it", causes)
 }
 
-// maxRefusalsOf returns the length of RefusedBy at which a job fails; see model.MaxRefusals.
-func maxRefusalsOf(j *model.Job) int {
-	limit := model.MaxRefusals
-	for _, r := range j.RefusedBy {
-		if r.Cause == model.RefusalImage {
-			limit++
-		}
-	}
-	return limit
-}
-
 // findHosts sorts matching hosts into able and unable ones, ignoring load-dependent labels. It
 // stops once enough able hosts would remain after the maximum number of refusals.
 func (v *View) findHosts(j *model.Job, inPool func(*model.Device) bool) *foundHosts {
 	found, matches := new(foundHosts), v.matchesStable(j)
-	enough := int(max(j.Hosts, 1)) + maxRefusalsOf(j)
+	enough := int(max(j.Hosts, 1)) + j.RefusalLimit()
 	for host := range v.agents.scan {
 		if len(found.able) == enough {
 			break
