@@ -48,16 +48,30 @@ func TestVolumeSyncKeepsOnlyCopies(t *testing.T) {
 	u.wants(read+" linked/images/b", "1\n2\n2\n3")
 
 	t.Log("a new link is followed only on request, and only with consent if git tracks it")
-	u.must(`mkdir other; echo 4 >other/c; ln -s ../other linked/new; git add -f linked/new`)
+	u.must(`mkdir other; echo 4 >other/c; ln -s ../other linked/new; echo 6 >other/.env; ln -s ../other/.env linked/rest
+		git add -f linked/new linked/rest`)
 	follow := u.says(0, "rc volume sync linked", `"new".*\s*.*instead: (.*)`)
-	u.says(2, follow, "which git tracks")
-	u.wants("git rm -q --cached linked/new; "+follow+" >&2; rc run cat linked/new/c", "4")
+	u.says(2, follow, `/new" to ".*/other" and .*/rest" to ".*/other/.env", which git tracks`)
+
+	t.Log("a job cannot make a sync follow a link")
+	u.must("git rm -q --cached linked/new linked/rest; rc run sh -c 'rm linked/new; mkdir linked/new; touch linked/new/job'")
+	u.wants("for i in 1 2; do rc volume sync linked --no-delete >&2; done; rc run ls linked/new/", "job")
+	follow = u.says(125, "rc volume sync linked --force --yes", `outside links: +(.*)`)
+	u.says(0, follow, `other/.env", which may contain secrets; to exclude it, remove the link "rest"`)
+	u.wants("rc run cat linked/new/c", "4")
+
+	t.Log("a sync ends the refusal for a file that has become a link to no data")
+	u.says(2, "ln -sf /dev/null linked/rest; "+read, "linked/rest")
+	u.must(u.says(125, "rc volume sync linked", `without deleting: +(.*)`) + "; " + read)
+	u.must("rm linked/rest; rc volume sync linked --yes")
 
 	t.Log("the volume keeps the only copy, and jobs notice if it is cleared")
 	u.wants("mv other gone; rc run cat linked/new/c", "4")
+	u.says(125, "rc volume sync linked --force --yes", "only copy")
+	u.wants("mkdir other; rc run cat linked/new/c", "4") // an empty mount point
 	u.must(u.says(125, "rc volume sync linked --force --yes", `without deleting: +(.*)`))
 	u.wants("rc run cat linked/new/c", "4")
-	u.says(2, "echo 5 >gone/c; mv gone other; "+read, "linked/new/c")
+	u.says(2, "echo 5 >gone/c; rmdir other; mv gone other; "+read, "linked/new/c")
 	u.must("rc volume sync linked; rc volume clear linked/new --yes")
 	u.says(2, read, "no record")
 }

@@ -56,9 +56,9 @@ func splitRoot(name string) (root string, elements []string) {
 	return root, strings.Split(filepath.ToSlash(name[len(root):]), "/")
 }
 
-// TrackedLink returns the first symlink that Git tracks on the way to the absolute paths in names, or
-// "" if there is none. The repository's author, rather than the user, chose where such a link leads.
-func TrackedLink(ctx context.Context, names ...string) string {
+// TrackedLinks returns the symlinks that Git tracks on the way to the absolute paths in names, in
+// sorted order. The repository's author, rather than the user, chose where such a link leads.
+func TrackedLinks(ctx context.Context, names ...string) (links []string) {
 	tracks := map[string]func(link string) bool{"": func(string) bool { return false }} // by work tree
 	for _, name := range names {
 		for _, link := range routeTo(name).links {
@@ -67,11 +67,11 @@ func TrackedLink(ctx context.Context, names ...string) string {
 				tracks[top] = trackedIn(ctx, top)
 			}
 			if tracks[top](link) {
-				return link
+				links = append(links, link)
 			}
 		}
 	}
-	return ""
+	return slices.Compact(slices.Sorted(slices.Values(links)))
 }
 
 // trackedIn returns a function that reports whether the work tree top tracks an absolute path.
@@ -108,6 +108,9 @@ func CredentialFilter() func(name string) bool { return findPlaces().leadsToCred
 
 func (p *places) leadsToCredentials(name string) bool {
 	names := routeTo(name).names
+	if info, err := os.Stat(name); err == nil && p.isLogin(names[len(names)-1], Stamp{Size: info.Size()}) {
+		return true
+	}
 	isCredential := func(file string) bool { return p.secrecyOf(file, false) >= credential }
 	return p.inherited(names) >= credential || slices.ContainsFunc(names, isCredential)
 }

@@ -92,9 +92,19 @@ func TestTrackedLinksAreFoundAnywhereOnTheWay(t *testing.T) {
 			t.Setenv("PATH", "")
 		}
 		for name, link := range want {
-			if got := strings.TrimPrefix(TrackedLink(t.Context(), base+"/p/"+name), base+"/p/"); got != link {
+			if got := strings.TrimPrefix(strings.Join(TrackedLinks(t.Context(), base+"/p/"+name), " "), base+"/p/"); got != link {
 				t.Errorf("%s, with git %v: got %q, want %q", name, withGit, got, link)
 			}
+		}
+	}
+}
+
+func TestALinkToAHardLinkOfALoginLeadsToCredentials(t *testing.T) {
+	base := buildResolved(t, `mk conf/logins.yaml plain; ln conf/logins.yaml alias; ln -s alias link; ln -s plain other`)
+	t.Setenv("RC_CONFIG", base+"/conf/config.yaml")
+	for name, want := range map[string]bool{"link": true, "other": false} {
+		if got := LeadsToCredentials(base + "/" + name); got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
 }

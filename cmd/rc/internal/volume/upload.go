@@ -95,12 +95,13 @@ func (s *Session) confirmUpload(ctx context.Context, mountPoint string, u *uploa
 	for _, link := range u.followed {
 		routes = append(routes, filepath.Join(u.dir, link))
 	}
-	if link := worktree.TrackedLink(ctx, routes...); link != "" {
-		uploaded := fmt.Sprintf("%q", u.dir)
-		if len(u.followed) > 0 {
-			uploaded += " with the targets of its links"
-		}
-		return s.Confirm(fmt.Sprintf("follow the symbolic link %q, which git tracks, and upload %s", link, uploaded))
+	var tracked []string
+	for _, link := range worktree.TrackedLinks(ctx, routes...) {
+		target, _ := filepath.EvalSymlinks(link) // the listing has resolved it
+		tracked = append(tracked, fmt.Sprintf("the symbolic link %q to %q", link, target))
+	}
+	if len(tracked) > 0 {
+		return s.Confirm(fmt.Sprintf("follow %s, which git tracks, and upload %q", strings.Join(tracked, " and "), u.dir))
 	}
 	if listed && !localpath.Within(u.dir, s.File.Root) {
 		return s.Confirm(fmt.Sprintf("upload %q from outside the project", u.dir))

@@ -87,9 +87,8 @@ func (d Data) compare(ctx context.Context, m *manifest.Reader, progress func()) 
 	if added, err = withoutCredentials(ctx, d.Project, d.Dir, added); err != nil {
 		return found, err
 	}
-	if c.hasFollowed { // the name of a file behind a link need not show that it is a credential
-		isCredential := worktree.CredentialFilter()
-		added = slices.DeleteFunc(added, func(e worktree.Entry) bool { return e.Target == "" && isCredential(filepath.Join(d.Dir, e.Path)) })
+	if c.isCredential != nil { // the name of a file behind a link need not show that it is a credential
+		added = slices.DeleteFunc(added, func(e worktree.Entry) bool { return e.Target == "" && c.isCredential(filepath.Join(d.Dir, e.Path)) })
 	}
 	changed := slices.Concat(c.edited, added)
 	found = Summary{Files: len(changed) + len(c.deleted), Deleted: len(c.deleted), Uploaded: c.uploaded, Unread: c.unread, NoRecord: m == nil}

@@ -2,6 +2,7 @@ package localchanges
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -29,7 +30,8 @@ type comparison struct {
 	unread        []error
 	uploaded      int
 	hasData       bool // the directory has more than caches and placeholders
-	hasFollowed   bool // the walk has followed a symlink, because its target was uploaded
+
+	isCredential func(string) bool // nil until the walk finds a symlink whose target was uploaded
 }
 
 func (c *comparison) run(ctx context.Context) error {
@@ -78,12 +80,18 @@ func (c *comparison) visit(ctx context.Context, e *worktree.Entry) error {
 		return fs.SkipDir
 	}
 	isNew := c.record == nil || string(c.record.Name) != e.Path
-	isCopiedLink := e.Target != "" && !isNew && c.record.Local.Kind != manifest.Link
-	if isCopiedLink && !follow(c.Dir, e) { // its disk may be unmounted, or emptied to save space
-		c.skippedDir = e.Path + "/"
-		return c.advance()
+	if e.Target != "" && !isNew && c.record.Local.Kind != manifest.Link {
+		if c.isCredential == nil {
+			c.isCredential = worktree.CredentialFilter()
+		}
+		switch _, err := StatTarget(c.Dir, e.Path, c.isCredential); {
+		case errors.Is(err, ErrNoTarget): // its disk may be unmounted, or emptied to save space
+			c.skippedDir = e.Path + "/"
+			return c.advance()
+		case err == nil:
+			follow(c.Dir, e)
+		}
 	}
-	c.hasFollowed = c.hasFollowed || isCopiedLink
 	if e.Mode.IsDir() {
 		if _, err := os.Lstat(filepath.Join(c.Dir, e.Path, cacheTag)); err != nil {
 			return nil

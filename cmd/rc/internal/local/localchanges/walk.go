@@ -83,22 +83,21 @@ func walk(ctx context.Context, top, below string, unread func(dir string, err er
 	return context.Cause(ctx)
 }
 
-// follow makes the entry of a symlink below top describe its target, and reports whether it could.
-func follow(top string, e *worktree.Entry) bool {
+// follow makes the entry of a symlink below top describe its target, if it can.
+func follow(top string, e *worktree.Entry) {
 	target, err := filepath.EvalSymlinks(filepath.Join(top, e.Path))
 	if err != nil {
-		return false
+		return
 	}
 	dir, err := os.Open(filepath.Dir(target))
 	if err != nil {
-		return false
+		return
 	}
 	defer func() { _ = dir.Close() }() // it was only read
 	mode, stamp, err := worktree.LstatAt(dir, filepath.Base(target))
 	if err == nil {
 		e.Mode, e.Stamp, e.Target = mode, stamp, ""
 	}
-	return err == nil
 }
 
 // A large directory is examined by several goroutines, because each file can cost a round trip on a
