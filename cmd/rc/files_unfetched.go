@@ -152,7 +152,10 @@ func (v *filesCmd) summarizeUnfetched(a *app, c *client.Client, list *wire.Unfet
 	case v.AllUsers:
 	case v.User != "" && !v.isCaller(a, c):
 		m = m.With(admin.SaveResultsSteps(list.Results)...)
-		if selectsAll := v.Job == "" && v.Host == "" && v.OlderThan == 0; selectsAll {
+		selectsAll := v.Job == "" && v.Host == "" && v.OlderThan == 0
+		if isIncomplete(list) { // a deletion could include results that these steps do not save
+			m = m.With(suggest.Advice("Do not delete them until every host has listed its results"))
+		} else if selectsAll {
 			m = m.With(steps.DeleteUnfetchedOf(v.User))
 		}
 	default:
@@ -163,6 +166,11 @@ func (v *filesCmd) summarizeUnfetched(a *app, c *client.Client, list *wire.Unfet
 		m = m.With(suggest.RC("Download", args...))
 	}
 	a.say(m)
+}
+
+// isIncomplete reports whether some host may have results that the list omits.
+func isIncomplete(list *wire.UnfetchedList) bool {
+	return slices.ContainsFunc(list.Hosts, func(h wire.UnfetchedHost) bool { return h.State != wire.InventoryComplete })
 }
 
 // isCaller reports whether --user names the caller.
@@ -179,13 +187,12 @@ func (a *app) warnOfUserResults(c *client.Client, users ...string) {
 	if err != nil { // the caller may have revoked its own token
 		return
 	}
-	incomplete := slices.ContainsFunc(list.Hosts, func(h wire.UnfetchedHost) bool { return h.State != wire.InventoryComplete })
 	for _, user := range users {
 		step := steps.ListUnfetchedOf(user).Labeled("See how to save or delete them")
 		own := slices.DeleteFunc(slices.Clone(list.Results), func(r wire.UnfetchedResults) bool { return r.User != user })
 		if len(own) > 0 {
 			a.warn(suggest.Textf("%s leaves %s, which rc keeps until they are deleted", user, job.UnfetchedText(own)).With(step))
-		} else if incomplete && len(users) == 1 {
+		} else if isIncomplete(list) && len(users) == 1 {
 			a.warn(suggest.Textf("%s may have unfetched results on a host that has not listed them", user).With(step))
 		}
 	}
