@@ -71,6 +71,8 @@ func (a retentionHost) IsCopy(r model.JobRef) bool {
 	return spec.IsTransfer()
 }
 
+func (a retentionHost) IsInMemory(r model.JobRef) bool { return a.memory.hasRecord(a.Dir(r)) }
+
 func (a retentionHost) Remove(r model.JobRef) error {
 	a.at(atRemoving)
 	return shim.RemoveDir(a.Dir(r))

@@ -55,6 +55,12 @@ func (m *memoryDir) get() string {
 	return ""
 }
 
+// hasRecord reports whether the path of a record is in the directory.
+func (m *memoryDir) hasRecord(dir string) bool {
+	path := m.get()
+	return path != "" && filepath.Dir(dir) == filepath.Join(path, jobsDir)
+}
+
 // open finds the directory that an earlier agent has left.
 func (m *memoryDir) open(dataDir string) { m.path.Store(new(findMemoryDir(dataDir))) }
 
@@ -210,7 +216,4 @@ func (a *agent) memoryPipe(j *job) string {
 }
 
 // isInMemory reports whether a job's record is in the memory directory.
-func (a *agent) isInMemory(j *job) bool {
-	memory := a.memory.get()
-	return memory != "" && filepath.Dir(j.dir) == filepath.Join(memory, jobsDir)
-}
+func (a *agent) isInMemory(j *job) bool { return a.memory.hasRecord(j.dir) }

@@ -26,6 +26,9 @@ const (
 	// largeCopy is the minimum size at which a copy job's record, which contains the downloaded
 	// data, is removed to free disk space. Smaller records total at most 13 MB.
 	largeCopy = 128 << 10
+	// maxLargeInMemory is how many large records of other jobs RemoveLargeCopies leaves in memory.
+	// Their clients may not have read them yet, and deleting them frees no disk space.
+	maxLargeInMemory = 4
 )
 
 // AckedFile in a record means that the leader has the outcome. Its mtime is the time of the ack.
@@ -39,6 +42,8 @@ type Host interface {
 	Dir(model.JobRef) string
 	// IsCopy reports whether a record is that of a transfer; see model.JobSpec.IsTransfer.
 	IsCopy(model.JobRef) bool
+	// IsInMemory reports whether a record is on a tmpfs, because its job started on a full disk.
+	IsInMemory(model.JobRef) bool
 	// Remove deletes a record.
 	Remove(model.JobRef) error
 	// Limits returns how many acked records may stay, and their total size. It must take no lock: it
@@ -72,9 +77,10 @@ type Janitor struct {
 // ackedRecord describes the record of an acked job.
 type ackedRecord struct {
 	model.JobRef
-	at     time.Time
-	bytes  int64
-	isCopy bool
+	at       time.Time
+	bytes    int64
+	isCopy   bool
+	inMemory bool
 }
 
 func (r ackedRecord) compare(other ackedRecord) int {
@@ -139,7 +145,7 @@ func (g *Janitor) Add(k model.JobRef) {
 		return
 	}
 	g.host.MarkFiles(k.Job, info.ModTime())
-	r := ackedRecord{JobRef: k, at: info.ModTime(), bytes: state.Size(dir), isCopy: g.host.IsCopy(k)}
+	r := ackedRecord{JobRef: k, at: info.ModTime(), bytes: state.Size(dir), isCopy: g.host.IsCopy(k), inMemory: g.host.IsInMemory(k)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.uncount(k)
@@ -292,12 +298,21 @@ func (g *Janitor) excessCopies() (out []model.JobRef) {
 }
 
 // RemoveLargeCopies deletes the large records of copies that no client reads, to free disk space.
+// To free memory, it also deletes all but the newest large records of other jobs that are in memory.
 func (g *Janitor) RemoveLargeCopies(ctx context.Context) {
 	var large []model.JobRef
+	inMemory := 0
 	g.mu.Lock()
-	for _, r := range g.copies {
-		if r.bytes >= largeCopy && g.held[r.JobRef] == 0 {
+	for _, r := range slices.Backward(g.order) {
+		switch {
+		case r.bytes < largeCopy, g.held[r.JobRef] > 0:
+		case r.isCopy:
 			large = append(large, r.JobRef)
+		case r.inMemory:
+			inMemory++
+			if inMemory > maxLargeInMemory {
+				large = append(large, r.JobRef)
+			}
 		}
 	}
 	g.mu.Unlock()

@@ -20,6 +20,7 @@ type fakeHost struct {
 	records int
 	bytes   int64
 	copies  map[model.JobRef]bool
+	memory  map[model.JobRef]bool
 
 	marked map[uint64]time.Time
 	wakes  atomic.Int64
@@ -46,6 +47,7 @@ func (h *fakeHost) Dir(k model.JobRef) string {
 }
 
 func (h *fakeHost) IsCopy(k model.JobRef) bool          { return h.copies[k] }
+func (h *fakeHost) IsInMemory(k model.JobRef) bool      { return h.memory[k] }
 func (h *fakeHost) Remove(k model.JobRef) error         { return os.RemoveAll(h.Dir(k)) }
 func (h *fakeHost) Limits() (int, int64)                { return h.records, h.bytes }
 func (h *fakeHost) MarkFiles(job uint64, end time.Time) { h.marked[job] = end }
@@ -224,4 +226,22 @@ func TestALargeCopyStaysOnlyWhileItIsRead(t *testing.T) {
 	}
 	g.RemoveLargeCopies(t.Context())
 	h.wantRecords(t, ref(1, 1), ref(3, 3))
+}
+
+func TestOnlyTheNewestLargeLogsStayInMemory(t *testing.T) {
+	g, h := newJanitor(t, 10, 1<<30)
+	h.memory = map[model.JobRef]bool{}
+	onDisk, small, read := ref(1, 1), ref(2, 2), ref(3, 3)
+	defer g.Hold(read)()
+	for n := uint64(1); n <= 9; n++ {
+		k, size := ref(n, n), largeCopy
+		if k == small {
+			size = 10
+		}
+		h.memory[k] = k != onDisk
+		keepRecord(t, h, k, int64(n), size)
+		g.Add(k)
+	}
+	g.RemoveLargeCopies(t.Context())
+	h.wantRecords(t, onDisk, small, read, ref(6, 6), ref(7, 7), ref(8, 8), ref(9, 9))
 }
