@@ -104,7 +104,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who auth.Identit
 	if seesUsers(who) {
 		nameUsers(out.Problems, peers)
 	}
-	omitForbiddenLists(out.Problems, who)
+	offerUnfetchedLists(out.Problems, who)
 	v.countDevices(&out, who)
 	out.Services = v.countServices()
 	out.Ended, out.Changes = v.endedSince(recentHistory), v.changesSince(s.backend.Events(), v.now.Add(-recentHistory))

@@ -43,17 +43,24 @@ func (v *view) pausedUserProblems() []wire.Problem {
 	return append(largest, others...)
 }
 
-// mayListUnfetched reports whether steps.ListUnfetchedOf(user) can work for a caller. A token without a
-// name may be anybody's.
-func mayListUnfetched(who auth.Identity, user string) bool {
-	return who.Role == model.RoleAdmin || (who.Role == model.RoleClient && submitterOf(who, user) == user)
+// unfetchedListFor returns the command with which a caller can look into a user's unfetched results,
+// and whose results it lists. It returns "" if there is none.
+func unfetchedListFor(who auth.Identity, user string) (command, whose string) {
+	isClient := who.Role == model.RoleClient
+	switch {
+	case who.Role == model.RoleAdmin, isClient && who.Name == user:
+		return steps.ListUnfetchedOf(user).Command(), user + "'s"
+	case isClient && who.Name == "": // it may be anybody's token, and --user works only for that user
+		return steps.ListUnfetched.Command(), "your"
+	}
+	return "", ""
 }
 
-// omitForbiddenLists removes the commands of paused users that the caller may not run.
-func omitForbiddenLists(problems []wire.Problem, who auth.Identity) {
+// offerUnfetchedLists gives the problems of paused users the commands that the caller may run.
+func offerUnfetchedLists(problems []wire.Problem, who auth.Identity) {
 	for i, p := range problems {
-		if p.Code == wire.ProblemUserPaused && !mayListUnfetched(who, p.Subject) {
-			problems[i].Command = ""
+		if p.Code == wire.ProblemUserPaused {
+			problems[i].Command, _ = unfetchedListFor(who, p.Subject)
 		}
 	}
 }
@@ -62,8 +69,8 @@ func omitForbiddenLists(problems []wire.Problem, who auth.Identity) {
 // results the caller may list. It returns "" if there is none.
 func unfetchedAdvice(who auth.Identity, users []string) string {
 	for _, user := range users {
-		if mayListUnfetched(who, user) {
-			return " (to list " + user + "'s results: " + steps.ListUnfetchedOf(user).Command() + ")" // a period would join the name
+		if command, whose := unfetchedListFor(who, user); command != "" {
+			return " (to list " + whose + " results: " + command + ")" // a period would join the name
 		}
 	}
 	return ""

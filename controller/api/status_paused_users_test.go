@@ -20,7 +20,7 @@ func TestAPausedUserLearnsWhyFromTheStatusAndFromNoWait(t *testing.T) {
 		c.must(&command.LabelsReplace{Host: "box", Instance: "agent-1", Source: model.Detected, Sets: []model.DeviceLabels{
 			{Name: "gpu0", Labels: labels}, {Name: "gpu1", Labels: labels},
 		}})
-		n.shows("/v1/status", wire.ProblemUserPaused, "rc files --unfetched --user ann@box")
+		n.shows("/v1/status", wire.ProblemUserPaused, `"rc files --unfetched"`) // the token has no name
 
 		const job = `{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"results":["model"],"no_wait":true}`
 		refused := decode[wire.Error](t, n.wants(409, "POST", "/v1/jobs", clientToken, job))
@@ -48,6 +48,8 @@ func TestEachCallerIsShownTheLargestUserAndACommandThatTheyMayRun(t *testing.T) 
 		}
 		bob := auth.Identity{Role: model.RoleClient, Name: "bob"}
 		wantSame(t, unfetchedAdvice(bob, []string{"zoe", "bob"}), " (to list bob's results: rc files --unfetched --user bob)")
+		wantSame(t, unfetchedAdvice(bob, []string{"zoe"}), "")
+		wantSame(t, unfetchedAdvice(auth.Identity{Role: model.RoleClient}, []string{"zoe", "bob"}), " (to list your results: rc files --unfetched)")
 
 		n.storage.Store(&map[string]*wire.StorageReport{"box": {}})
 		wantSame(t, fetchAs[wire.Storage](n, viewerToken, "GET", "/v1/storage?host=box", "").Hosts[0].PausedUsers, []string{"bob", "zoe"})
