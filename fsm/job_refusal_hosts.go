@@ -262,7 +262,11 @@ func (b *barredHosts) reasons(v *View, j *model.Job) (reasons []WaitReason) {
 		if b.awaitsRoom {
 			text += "; it tries again when there is room"
 		}
-		reasons = append(reasons, v.withLargestUser(WaitReason{Code: WaitRefused, Message: text}, b.lackSpace))
+		reason := v.withLargestUser(WaitReason{Code: WaitRefused, Message: text}, b.lackSpace)
+		if len(b.lackSpace) > 0 && v.awaitsFetch(j) {
+			reason = withOwnResults(reason, j)
+		}
+		reasons = append(reasons, reason)
 	}
 	var unable []string
 	if len(b.diskFull) > 0 {

@@ -91,7 +91,8 @@ func pausedText(j *model.Job, hosts []hostCause, largest string) string {
 	if largest == "" || largest == j.Submitter {
 		return short(j.Submitter) + "'s unfetched results fill " + disks + "; fetch or delete them"
 	}
-	return fmt.Sprintf("%s's unfetched results fill %s, so %s is paused there too; %[1]s or an administrator can free the space",
+	// A host pauses only users whose own results exceed the free space, so removing those always helps.
+	return fmt.Sprintf("%s's unfetched results fill %s, so %s is paused there too; fetch or delete %[3]s's own results, or ask %[1]s or an administrator to free the space",
 		short(largest), disks, short(j.Submitter))
 }
 
@@ -122,6 +123,16 @@ func (v *View) withLargestUser(r WaitReason, hosts []hostCause) WaitReason {
 			r.Unfetched = []string{user}
 			break
 		}
+	}
+	return r
+}
+
+// withOwnResults adds the submitter's results to the reason of a job that would fit without the
+// unfetched results of all users. The hosts do not report whether the submitter has any.
+func withOwnResults(r WaitReason, j *model.Job) WaitReason {
+	if !slices.Contains(r.Unfetched, j.Submitter) {
+		r.Message += "; if " + shown(j.Submitter) + " has unfetched results there, fetching or deleting them frees space"
+		r.Unfetched = append(r.Unfetched, j.Submitter)
 	}
 	return r
 }

@@ -163,7 +163,7 @@ func TestAWaitingJobNamesTheUserWithTheMostUnfetchedResults(t *testing.T) {
 	t.Run("paused", func(t *testing.T) {
 		l := hostsThatServe(t, "a")
 		l.replaceLabels("a", withZoe(model.PausedUsersLabels([]string{"bob", "zoe"})))
-		l.wantWaitReason(l.queued(syncedBy("bob")), WaitUserPaused, "zoe's unfetched results fill the disk of a, so bob is paused")
+		l.wantWaitReason(l.queued(syncedBy("bob")), WaitUserPaused, "zoe's unfetched results fill the disk of a, so bob is paused there too; fetch or delete bob's own")
 		s := syncedBy("bob")
 		s.NoWait = true
 		if got := l.one(submit(s)).Message; !strings.HasPrefix(got, "zoe's") {
@@ -175,7 +175,11 @@ func TestAWaitingJobNamesTheUserWithTheMostUnfetchedResults(t *testing.T) {
 		j := l.queued(syncedBy("bob"))
 		l.ok(refusedForResults(l.wantJob(j.Number, model.JobAssigned)))
 		l.replaceLabels("a", withZoe(model.AwaitsRoomLabels(true)))
-		l.wantWaitReason(j, WaitRefused, "zoe has the most unfetched results on a")
+		l.wantWaitReason(j, WaitRefused, "zoe has the most unfetched results on a; if bob has unfetched results there")
+		listsBoth := func(r WaitReason) bool { return slices.Equal(r.Unfetched, []string{"zoe", "bob"}) }
+		if reasons := l.m.View().WaitingAt(j.Number, 0); !slices.ContainsFunc(reasons, listsBoth) {
+			t.Errorf("the reasons are %+v, want the results of zoe and then bob", reasons)
+		}
 	})
 	t.Run("full", func(t *testing.T) {
 		l := hostsThatServe(t, "a")
