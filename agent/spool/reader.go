@@ -134,7 +134,6 @@ func (r *Reader) nextWithRecent() (Record, error) {
 		rec.Gap.Cause = CauseFull
 	}
 	r.offset = rec.End()
-	r.leave() // the next offset can be in another segment
 	return rec, nil
 }
 
@@ -224,7 +223,7 @@ func (r *Reader) read() (Record, error) {
 func (r *Reader) enter() (bool, error) {
 	start := r.offset // after sequential reads, the next segment has exactly this name
 	if _, err := os.Lstat(filepath.Join(r.dir, segmentName(start))); errors.Is(err, os.ErrNotExist) {
-		if r.cur != nil {
+		if r.cur != nil && !r.memory.recent { // reads from a Recent can pass the start of a segment
 			return false, nil
 		}
 		starts, err := segmentStarts(r.dir)

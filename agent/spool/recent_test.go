@@ -39,3 +39,37 @@ func TestAReaderTakesFromMemoryWhatTheDiskLacks(t *testing.T) {
 		t.Errorf("read %q, want %q", got, want)
 	}
 }
+
+func TestReadsFromMemoryKeepTheSegmentOpenUntilALaterOneExists(t *testing.T) {
+	dir := t.TempDir()
+	w, err := Create(dir, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Pause()
+	recent, err := NewRecent(4, []byte("a"), 100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := Open(dir, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = r.Close() }()
+	r.UseMemory(recent.File)
+	wantNext := func(written error, want string) {
+		t.Helper()
+		if rec, err := r.Next(); errors.Join(written, err) != nil || string(rec.Data) != want {
+			t.Fatalf("read %q, want %q; error %v", rec.Data, want, errors.Join(written, err))
+		}
+	}
+	wantNext(w.Append(Stdout, []byte("disk")), "disk")
+	first := r.cur
+	wantNext(nil, "a")
+	wantNext(recent.Append([]byte("b")), "b")
+	if r.cur != first {
+		t.Error("the reader has left the segment, so it must decode it again")
+	}
+	w.closeSegment()
+	wantNext(w.Append(Stdout, []byte("abc")), "c")
+}
