@@ -205,6 +205,7 @@ func (h *Handle) OpenOutput(offset int64) (*spool.Reader, error) {
 func (h *Handle) Close() {
 	h.cancel()
 	h.work.Wait()
+	h.setMemory(nil)
 }
 
 // Remove deletes the job's directory with its output and result, and closes the handle. ErrNotEnded
@@ -217,6 +218,7 @@ func (h *Handle) Remove() error {
 		return ErrNotEnded
 	}
 	h.work.Wait()
+	h.setMemory(nil)
 	return RemoveDir(h.dir)
 }
 
@@ -249,7 +251,9 @@ func (h *Handle) begin() {
 	h.cancel = cancel
 	h.work.Go(func() {
 		defer cancel()
-		defer h.setMemory(nil)
+		if h.order.Spec.OutputInMemory { // the disk has the end of a transfer, but lacks that of a spool.Recent
+			defer h.setMemory(nil)
+		}
 		h.run(ctx)
 	})
 	h.work.Go(func() { h.superviseKill(ctx) })

@@ -162,3 +162,17 @@ func TestATerminalContinuesOnAFullDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestATerminalsOutputStaysInMemoryUntilTheHandleIsClosed(t *testing.T) {
+	const length = 300_000 // more than the backlog holds
+	h := start(t, afterFilling(t, model.StdioTTY, fmt.Sprintf("head -c %d /dev/zero", length)))
+	await(t, h)
+	h.work.Wait()
+	if got := download(t, h, io.Discard, 0, length); got != length {
+		t.Errorf("read %d bytes, want %d", got, length)
+	}
+	h.Close()
+	if h.openMemory() != nil {
+		t.Error("a closed handle still has the output in memory")
+	}
+}
