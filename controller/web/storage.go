@@ -16,6 +16,8 @@ type storagePage struct {
 	Users storageUsers
 	// Unfetched has the users with unfetched results, largest first.
 	Unfetched []unfetchedUser
+
+	MayListVolumes bool
 }
 
 // hostDisks contains the disks of a host, or why they are unknown.
@@ -57,7 +59,7 @@ func (v *visit) storage() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := storagePage{Unfetched: v.unfetchedUsers(s.Hosts)}
+	p := storagePage{Unfetched: v.unfetchedUsers(s.Hosts), MayListVolumes: v.mayRun("rc volume list --all")}
 	var paused []string
 	for _, h := range s.Hosts {
 		p.Hosts = append(p.Hosts, disksOf(h))

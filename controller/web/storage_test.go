@@ -85,8 +85,8 @@ func TestStorageShowsUnfetchedResultsWithTheCommandsOfTheVisitor(t *testing.T) {
 	}{
 		{wire.Whoami{Role: "client", Name: "bob"}, []string{list, fetch, remove}},
 		{wire.Whoami{Role: "admin", Name: "ann"}, []string{list, "!rc fetch", remove}},
-		{wire.Whoami{Role: "client", Name: "ann"}, []string{"Ask bob", "!rc files"}},
-		{wire.Whoami{Role: "viewer", Name: "bob"}, []string{"!rc files"}},
+		{wire.Whoami{Role: "client", Name: "ann"}, []string{"Ask bob", "!rc files", "rc volume list"}},
+		{wire.Whoami{Role: "viewer", Name: "bob"}, []string{"!rc files", "!rc volume list"}},
 	} {
 		bodies["/v1/whoami"] = c.who
 		b.shows("/storage", 200, c.want...)
