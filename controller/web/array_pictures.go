@@ -85,12 +85,12 @@ func (v *visit) pictureOf(member wire.ArrayMember, name string) memberPicture {
 	}
 	s, err := v.sourceOf(member.JobID)
 	if err != nil {
-		m.Missing = messageOf(err)
+		m.Missing = v.messageWithSteps(err)
 		return m
 	}
 	files, warnings, err := s.list(v.ctx, ".")
 	if err != nil {
-		m.Missing = messageOf(err)
+		m.Missing = v.messageWithSteps(err)
 		return m
 	}
 	warning := strings.Join(warnings, " ")

@@ -136,6 +136,19 @@ func messageOf(err error) string {
 	return client.Why(err)
 }
 
+// stepsOf returns the steps of a refusal that the person can take.
+func (v *visit) stepsOf(err error) []suggest.Step {
+	if refused, ok := errors.AsType[*client.APIError](err); ok && refused.Message != "" {
+		return v.runnable(refused.Steps)
+	}
+	return nil
+}
+
+// messageWithSteps is messageOf followed by stepsOf, for places that show only a text.
+func (v *visit) messageWithSteps(err error) string {
+	return suggest.Text(messageOf(err)).With(v.stepsOf(err)...).String()
+}
+
 // problem is the data of the page that reports an error.
 type problem struct {
 	Title, Text, Back string

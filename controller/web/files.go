@@ -239,7 +239,7 @@ func (v *visit) readText(p *preview, s *resultSource, f resultFile) {
 	isText := utf8.Valid(data) && !bytes.Contains(data, []byte{0})
 	switch {
 	case err != nil:
-		p.Missing = messageOf(s.explain(err, p.Name, f.stored))
+		p.Missing = v.messageWithSteps(s.explain(err, p.Name, f.stored))
 	case len(data) == 0:
 		p.Missing = "This file is empty."
 	case !isText:

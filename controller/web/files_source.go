@@ -20,6 +20,7 @@ import (
 	"rcd/internal/files/bundle/resultfs"
 	"rcd/internal/files/bundle/resultlist"
 	"rcd/internal/text/slashpath"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -65,6 +66,7 @@ func hasCode(err error, code string) bool {
 // resultSource has the results of one rank.
 type resultSource struct {
 	*client.Client
+	visit *visit
 	job   *wire.Job
 	ranks []wire.Job
 }
@@ -108,7 +110,7 @@ func (v *visit) sourceOf(id string) (*resultSource, error) {
 	case !hasResults(j) && !hasOutputVolume(j):
 		return nil, refusal(http.StatusNotFound, "%s has no results. Results are available once a job has started with --sync, --results or an output volume.", j.ID)
 	}
-	return &resultSource{v.Client, j, view.Ranks}, nil
+	return &resultSource{v.Client, v, j, view.Ranks}, nil
 }
 
 func (s *resultSource) host() string {
@@ -179,7 +181,8 @@ func (s *resultSource) whyNotOnHost(err error) string {
 	case hasCode(err, codeHostSilent), errors.Is(err, filecopy.ErrSilent), errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("Host %s is not responding. Try again when it is back; rc hosts shows its state.", s.host())
 	}
-	return fmt.Sprintf("The request to host %s failed: %s. Try again, or use: rc files %s", s.host(), messageOf(err), s.job.ID)
+	failed := suggest.Textf("The request to host %s failed: %s", s.host(), messageOf(err))
+	return failed.With(s.visit.stepsOf(err)...).With(suggest.RC("Try again, or use", "files", s.job.ID)).String()
 }
 
 func (s *resultSource) openStored(ctx context.Context) (*resultfs.Results, error) {

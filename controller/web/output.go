@@ -207,7 +207,7 @@ func (v *visit) liveOutput(out socket) {
 			// Without an end, the browser reconnects. Access can return before the page has removed its panel.
 			mayPass := errors.Is(last.err, client.ErrUnreachable) || hasCode(last.err, codeNotOwner)
 			if err == nil && !mayPass {
-				_ = out.send(message{Event: "end", Data: endText(last.end, last.err)})
+				_ = out.send(message{Event: "end", Data: v.endText(last.end, last.err)})
 			}
 			return
 		}
@@ -220,10 +220,10 @@ func (v *visit) liveOutput(out socket) {
 }
 
 // endText describes the end of live output.
-func endText(end client.StreamEnd, err error) string {
+func (v *visit) endText(end client.StreamEnd, err error) string {
 	switch {
 	case err != nil:
-		return "the output cannot be read: " + messageOf(err)
+		return "the output cannot be read: " + v.messageWithSteps(err)
 	case end.Complete:
 		return "ended"
 	}

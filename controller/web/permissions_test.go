@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"testing"
 
+	"rcd/client"
+	"rcd/internal/text/suggest"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -64,4 +66,14 @@ func TestPagesSayThatJobsShareAnAccount(t *testing.T) {
 	bodies["/v1/devices/box0:gpu0/describe"] = described
 	shared := []string{wire.SharedAccountNote}
 	b.reads(map[string][]string{"/jobs/j-1": {"!Only the owner can read", view.AccountText()}, "/hosts/box0": shared, "/devices/box0:gpu0": shared})
+}
+
+func TestARefusalInATextKeepsTheStepsThatTheRoleCanTake(t *testing.T) {
+	m := suggest.Text("no host").With(suggest.RC("List them", "hosts"), suggest.RC("Resume it", "undrain", "box"))
+	for role, want := range map[string]string{"admin": m.String(), "viewer": "no host. List them: rc hosts"} {
+		v := &visit{me: wire.Whoami{Role: role}}
+		if got := v.messageWithSteps(&client.APIError{Message: m.String(), Steps: m.Steps}); got != want {
+			t.Errorf("the %s role reads %q, want %q", role, got, want)
+		}
+	}
 }
