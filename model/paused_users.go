@@ -54,7 +54,8 @@ func (d *Device) PausedUsers() (users []string) {
 }
 
 // mostUnfetchedLabel is the device label with which an agent names the user who has the most unfetched
-// results, while such results make jobs wait. Only explanations read it.
+// results, while such results make jobs wait. It does not affect scheduling, but from feature level 12
+// the reason of a no-wait job stores the name.
 const mostUnfetchedLabel = "rcd_most_unfetched"
 
 // MostUnfetchedLabels returns the labels that an agent sets on every device and CPU slot of its host
