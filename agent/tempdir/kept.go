@@ -40,7 +40,8 @@ func (s *Store) Clean(ctx context.Context, d Dir, u *proc.User) error {
 		}
 		return volumedir.RemoveTree(ctx, d.Path, d.UID, keep...)
 	})
-	switch record := s.recordOf(d); {
+	record := s.recordOf(d)
+	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case keep != nil: // even after an error, or the models would never expire
