@@ -22,7 +22,8 @@ func (p *planner) settleConflicts(folder string, results []Result) {
 		conflicts := p.conflictsOf(r)
 		loses := slices.ContainsFunc(conflicts, func(name string) bool { return p.local(name).Modified.After(r.Modified) })
 		databases[databaseOf(r)] = databases[databaseOf(r)] || loses
-		if dir := path.Dir(r.Name); r.IsModel && len(conflicts) > 0 {
+		if r.IsModel && len(conflicts) > 0 {
+			dir := path.Dir(r.Name)
 			ours[dir], theirs[dir] = later(ours[dir], p.local(conflicts[0]).Modified), later(theirs[dir], r.Modified)
 		}
 	}
