@@ -89,7 +89,8 @@ func failedByItself(rank wire.Job) bool {
 
 // advice returns with which other options a job would start sooner, if it waits for devices and is the person's.
 func (v *visit) advice(j *wire.Job) []string {
-	if v.stale || !(v.mine(j) || v.owns(j)) || j.State != model.JobQueued.String() || len(j.Gates) > 0 {
+	isOwn := v.mine(j) || v.owns(j)
+	if v.stale || !isOwn || j.State != model.JobQueued.String() || len(j.Gates) > 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(v.ctx, adviceTimeout)

@@ -23,7 +23,7 @@ func (f *fleet) wantPage(token, path string, texts ...string) {
 	r.Header.Set("Authorization", "Bearer "+token)
 	resp, err := (&http.Transport{DialContext: f.net.Dialer("desk"), DisableKeepAlives: true}).RoundTrip(r)
 	must(f.t, err)
-	defer resp.Body.Close()
+	defer func() { _ = resp.Body.Close() }()
 	body, err := io.ReadAll(resp.Body)
 	must(f.t, err)
 	_, page, _ := strings.Cut(html.UnescapeString(string(body)), "<main")
